@@ -4,7 +4,9 @@ use crate::orchestrator;
 use crate::store::State;
 use std::mem::discriminant;
 use std::sync::Arc;
-use weft_proto::object::{ReleaseKind, ReleaseState, ReleaseStep, StackRelease, StepState};
+use weft_proto::object::{
+    Direction, ReleaseKind, ReleaseState, ReleaseStep, StackRelease, StepState,
+};
 use weft_proto::spec::ServiceSpec;
 
 /// Checks whether everything that a release was to change has worked. A service that was broken
@@ -17,7 +19,7 @@ pub fn is_good(release: &StackRelease) -> bool {
     release.state == ReleaseState::Succeeded
         || release.state == ReleaseState::Paused
             && release.started
-            && release.undo.is_empty()
+            && release.direction() != Direction::UndoAfterFailure
             && release.services.iter().all(worked)
 }
 

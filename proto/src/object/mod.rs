@@ -98,8 +98,8 @@ pub use service::{
     Service, UpdateState, UpdateStatus, WITHHOLD_PORTS_LABEL,
 };
 pub use stack_release::{
-    ReleaseKind, ReleaseSource, ReleaseState, ReleaseStep, StackRelease, StepAction,
-    StepDependency, StepGoal, StepState,
+    Direction, ReleaseKind, ReleaseSource, ReleaseState, ReleaseStep, Role, StackRelease,
+    StepAction, StepDependency, StepGoal, StepState,
 };
 pub use start_limit::StartLimit;
 pub use stored_files::StoredFiles;

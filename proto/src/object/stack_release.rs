@@ -131,6 +131,31 @@ pub struct StepDependency {
     pub required: bool,
 }
 
+/// Where the steps that a release is taking lead. It follows from the stored fields.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Direction {
+    /// To new specs.
+    Forward,
+    /// To the specs of an earlier release, because a user has asked for that.
+    RollbackByUser,
+    /// To the specs that the release has found, because it has failed.
+    UndoAfterFailure,
+}
+
+/// How the service of a step does its work. It follows from the stored fields.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    /// It keeps running.
+    Service,
+    /// It was no job when the release started, but its command had been seen to run to completion.
+    /// That holds even if the step makes it a job.
+    OneShot,
+    /// It is a job that runs once for each new spec.
+    Job,
+    /// It is a job that runs when its schedule says so.
+    ScheduledJob,
+}
+
 named_enum! {
     /// How a release came about.
     ReleaseKind {
@@ -229,19 +254,36 @@ impl ReleaseState {
 }
 
 impl StackRelease {
+    /// Returns where its [steps](StackRelease::steps) lead.
+    pub fn direction(&self) -> Direction {
+        if !self.undo.is_empty() {
+            return Direction::UndoAfterFailure;
+        }
+        match self.kind {
+            ReleaseKind::Deploy | ReleaseKind::Manual => Direction::Forward,
+            ReleaseKind::Rollback => Direction::RollbackByUser,
+        }
+    }
+
     /// Returns the steps that are being taken: those of its automatic rollback once that has begun.
     pub fn steps(&self) -> &[ReleaseStep] {
-        if self.undo.is_empty() { &self.services } else { &self.undo }
+        match self.direction() {
+            Direction::Forward | Direction::RollbackByUser => &self.services,
+            Direction::UndoAfterFailure => &self.undo,
+        }
     }
 
     /// See [`StackRelease::steps`].
     pub fn steps_mut(&mut self) -> &mut [ReleaseStep] {
-        if self.undo.is_empty() { &mut self.services } else { &mut self.undo }
+        match self.direction() {
+            Direction::Forward | Direction::RollbackByUser => &mut self.services,
+            Direction::UndoAfterFailure => &mut self.undo,
+        }
     }
 
     /// Checks whether those steps return to earlier specs.
     pub fn goes_back(&self) -> bool {
-        self.kind == ReleaseKind::Rollback || !self.undo.is_empty()
+        self.direction() != Direction::Forward
     }
 
     /// Returns the last step for a service.
@@ -316,8 +358,21 @@ impl ReleaseStep {
         self.after.iter().any(|it| it.service == other.spec.name)
     }
 
+    /// Returns how its service does its work.
+    pub fn role(&self) -> Role {
+        if self.one_shot {
+            Role::OneShot
+        } else if !self.spec.mode.is_job() {
+            Role::Service
+        } else if self.spec.schedule.is_some() {
+            Role::ScheduledJob
+        } else {
+            Role::Job
+        }
+    }
+
     /// Checks whether a new spec makes the service do some work once, as a migration does.
     pub fn runs_once(&self) -> bool {
-        self.one_shot || self.spec.mode.is_job() && self.spec.schedule.is_none()
+        matches!(self.role(), Role::OneShot | Role::Job)
     }
 }

@@ -21,8 +21,8 @@ use weft_deploy::plan::is_paused;
 use weft_proto::Name;
 use weft_proto::command::Change;
 use weft_proto::object::{
-    Author, ReleaseKind, ReleaseState, ReleaseStep, StackRelease, StepGoal, StepState, Task,
-    UpdateState,
+    Author, Direction, ReleaseKind, ReleaseState, ReleaseStep, StackRelease, StepGoal, StepState,
+    Task, UpdateState,
 };
 use weft_proto::spec::FailureAction;
 
@@ -110,7 +110,9 @@ impl Round<'_> {
         let mut verdicts = Vec::new();
         let mut findings = traffic::judge(state, &release, &self.seen.traffic);
         for step in self.release.steps_mut() {
-            if let Some(service) = state.service(step.id).filter(|_| !release.goes_back()) {
+            if !release.goes_back()
+                && let Some(service) = state.service(step.id)
+            {
                 let completes = || verdict::has_completed(state, &release, step, service);
                 step.has_run |= (step.runs_once() || service.run.is_none() && completes())
                     && step_tasks::has_started(state, step);
@@ -431,15 +433,14 @@ impl Round<'_> {
             return None;
         }
         if steps.iter().any(|step| !step.error.is_empty()) {
-            self.release.reason = if release.undo.is_empty() {
-                reason
-            } else {
-                "its rollback has failed too".to_owned()
+            self.release.reason = match release.direction() {
+                Direction::Forward | Direction::RollbackByUser => reason,
+                Direction::UndoAfterFailure => "its rollback has failed too".to_owned(),
             };
             self.close(ReleaseState::Paused)
         } else if verdicts.iter().any(|verdict| *verdict != Verdict::Works) {
             None
-        } else if !release.undo.is_empty() {
+        } else if release.direction() == Direction::UndoAfterFailure {
             self.close(ReleaseState::RolledBack)
         } else if release.state == ReleaseState::Canary {
             None

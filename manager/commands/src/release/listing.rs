@@ -8,7 +8,8 @@ use weft_core::releases::{is_good, obstacle};
 use weft_core::store::State;
 use weft_deploy::replica;
 use weft_proto::object::{
-    ReleaseKind, ReleaseState, ReleaseStep, StackRelease, StepAction, StepGoal, StepState,
+    Direction, ReleaseKind, ReleaseState, ReleaseStep, StackRelease, StepAction, StepGoal,
+    StepState,
 };
 use weft_proto::spec::{RestartCondition, ServiceSpec};
 use weft_proto::{Name, wire};
@@ -43,7 +44,7 @@ pub fn release(
         message: source.message.clone(),
         commit: source.commit.clone(),
         changes: changes(release),
-        steps: steps(&release.services, release.undo.is_empty()),
+        steps: steps(&release.services, release.direction() != Direction::UndoAfterFailure),
         undo: steps(&release.undo, true),
         cannot_return: obstacle(state, release).unwrap_or_default(),
         has_earlier: history.releases.iter().any(|it| it.number < release.number && is_good(it)),

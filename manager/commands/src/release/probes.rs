@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use weft_core::http_routing::{cluster_of_router, router_nodes};
 use weft_core::store::State;
 use weft_proto::label::KnownLabel;
-use weft_proto::object::{Node, NodeState, ReleaseState, ReleaseStep, StackRelease};
+use weft_proto::object::{Direction, Node, NodeState, ReleaseState, ReleaseStep, StackRelease};
 use weft_proto::{NodeId, wire};
 use weft_routes::{Action, Forward, Route};
 
@@ -25,7 +25,7 @@ pub(super) fn routed<'a>(
     release: &'a StackRelease,
 ) -> impl Iterator<Item = &'a ReleaseStep> {
     release.services.iter().filter(|step| {
-        release.undo.is_empty()
+        release.direction() != Direction::UndoAfterFailure
             && state.service_routes(step.id).is_some()
             && state.service(step.id).is_some_and(|it| weft_deploy::progress::slots(it) != Some(0))
     })

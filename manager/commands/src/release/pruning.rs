@@ -9,7 +9,7 @@ use std::borrow::Cow;
 use std::time::Duration;
 use weft_core::store::State;
 use weft_proto::label::KnownLabel;
-use weft_proto::object::{ReleaseStep, StackRelease, StepAction, StepGoal, StepState};
+use weft_proto::object::{Direction, ReleaseStep, StackRelease, StepAction, StepGoal, StepState};
 use weft_proto::spec::{Resources, ServiceSpec};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
@@ -22,7 +22,7 @@ const ROOM_WAIT: Duration = Duration::from_secs(3);
 pub(super) fn is_deferred(state: &State, release: &StackRelease, step: &ReleaseStep) -> bool {
     step.goal == StepGoal::Remove
         && step.state == StepState::Pending
-        && release.undo.is_empty()
+        && release.direction() != Direction::UndoAfterFailure
         && !release.services.iter().any(|it| start::succeeds(state, release, it, &step.spec))
 }
 

@@ -10,7 +10,7 @@ use weft_core::releases::{differs, is_good, missing, obstacle, origin, previous}
 use weft_core::store::State;
 use weft_proto::defaults;
 use weft_proto::object::{
-    ReleaseKind, ReleaseSource, ReleaseState, ReleaseStep, StackRelease, StepAction,
+    ReleaseKind, ReleaseSource, ReleaseState, ReleaseStep, Role, StackRelease, StepAction,
     StepDependency, StepGoal, StepState,
 };
 use weft_proto::spec::ServiceSpec;
@@ -94,16 +94,19 @@ pub fn release(
     }
     let step = |old: &ReleaseStep| {
         let exists = members::named(state, &history.stack, &old.spec.name).is_some();
-        // A job that has not completed must not look as if it had.
-        let is_undone = old.runs_once()
-            && (old.state != StepState::Ready || !old.has_acted() && old.unproven_before);
-        let goal = match (
-            old.stopped,
-            old.one_shot || old.has_run && !old.spec.mode.is_job() || is_undone,
-        ) {
-            (true, _) => StepGoal::Stop,
-            (false, true) => StepGoal::Leave,
-            (false, false) => StepGoal::Deploy,
+        let is_left = match old.role() {
+            Role::Service => old.has_run,
+            Role::OneShot => true,
+            // A job that has not completed must not look as if it had.
+            Role::Job => old.state != StepState::Ready || !old.has_acted() && old.unproven_before,
+            Role::ScheduledJob => false,
+        };
+        let goal = if old.stopped {
+            StepGoal::Stop
+        } else if is_left {
+            StepGoal::Leave
+        } else {
+            StepGoal::Deploy
         };
         let spec = old.content().filter(|_| exists || goal == StepGoal::Deploy)?;
         Some(if is_good(target) {
@@ -218,7 +221,7 @@ pub(super) fn undo(state: &State, release: &StackRelease) -> Result<Vec<ReleaseS
         let service = state.service(step.id);
         match &step.before {
             None => added.extend(service),
-            Some(_) if step.one_shot => {}
+            Some(_) if step.role() == Role::OneShot => {}
             Some(before) => {
                 let goal = if step.action == StepAction::Start {
                     StepGoal::Stop

@@ -5,7 +5,9 @@ use prost::Message;
 use weft_core::orchestrator;
 use weft_core::store::State;
 use weft_deploy::plan::takes_over;
-use weft_proto::object::{ReleaseState, ReleaseStep, Service, StackRelease, StepGoal, StepState};
+use weft_proto::object::{
+    ReleaseState, ReleaseStep, Role, Service, StackRelease, StepGoal, StepState,
+};
 use weft_proto::spec::RestartCondition;
 use weft_proto::wire;
 
@@ -38,7 +40,7 @@ pub(super) fn started(state: &State, waiting: &StackRelease) -> StackRelease {
             step.after = earlier.map(|it| it.after.clone()).unwrap_or_default();
         }
         // Any new spec would run it again.
-        if goes_back && step.one_shot && step.goal == StepGoal::Deploy {
+        if goes_back && step.role() == Role::OneShot && step.goal == StepGoal::Deploy {
             step.goal = StepGoal::Leave;
         }
         if step.goal != StepGoal::Deploy {

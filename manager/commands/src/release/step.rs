@@ -14,7 +14,7 @@ use weft_deploy::plan::{ended_in_failure, is_paused, is_repeated, is_replaced};
 use weft_proto::command::{Change, Command};
 use weft_proto::migrate::Migration;
 use weft_proto::object::{
-    JobRun, Object, ReleaseStep, Service, StackRelease, StepAction, StepGoal, StepState,
+    Direction, JobRun, Object, ReleaseStep, Service, StackRelease, StepAction, StepGoal, StepState,
     UpdateState,
 };
 use weft_proto::spec::ServiceSpec;
@@ -87,6 +87,7 @@ impl Writer<'_> {
         step: &ReleaseStep,
         old: Option<&Service>,
     ) -> Result<(StepAction, Decision<Service>), ApiError> {
+        let direction = release.direction();
         let stopped = old.is_some_and(|old| old.stopped) && !step.stopped;
         let (mut action, mut written) = match old {
             None => {
@@ -99,26 +100,32 @@ impl Writer<'_> {
                 created.changes.splice(0..0, removal);
                 (StepAction::Replace, created)
             }
-            Some(old) if release.goes_back() => self.restore(state, release, step, old)?,
-            Some(old) => self.update(state, step, old)?,
+            Some(old) => match direction {
+                Direction::Forward => self.update(state, step, old)?,
+                Direction::RollbackByUser | Direction::UndoAfterFailure => {
+                    self.restore(state, release, step, old)?
+                }
+            },
         };
         if written.outcome.stopped != stopped {
             let switch = if stopped { orchestrator::stopped } else { orchestrator::started };
             amend(&mut written, |service| *service = switch(service));
             action = if stopped { action } else { StepAction::Start };
         }
-        if release.goes_back() && action != StepAction::Keep {
+        if direction != Direction::Forward && action != StepAction::Keep {
             // A scheduled job goes on with its run, and no other one starts.
             let is_new = |run: &JobRun| step.runs_once() || run.started == Timestamp::default();
             amend(&mut written, |service| {
                 service.run.iter_mut().filter(|run| is_new(run)).for_each(|run| run.closed = true);
-                if let Some(update) = service.update.as_mut().filter(|_| !release.undo.is_empty()) {
+                if direction == Direction::UndoAfterFailure
+                    && let Some(update) = &mut service.update
+                {
                     update.message = format!("release {} has failed", release.number);
                 }
             });
         }
         // Whether a failed release may be undone has been decided as a whole.
-        if release.undo.is_empty() {
+        if direction != Direction::UndoAfterFailure {
             service::data_check::check(state, old, &mut written, is_forced(release, step, old))?;
         }
         // The login was stored under the ID that the service had then, or before it had one.
@@ -138,7 +145,8 @@ impl Writer<'_> {
         spec: &ServiceSpec,
     ) -> Result<Decision<Service>, ApiError> {
         // The users of a stack can make any release fail, and must get nothing back by that.
-        let is_limited = !release.undo.is_empty() && state.is_confined(release.stack.as_str());
+        let is_limited = release.direction() == Direction::UndoAfterFailure
+            && state.is_confined(release.stack.as_str());
         let scope = if is_limited { &Scope::stack(release.stack.clone()) } else { self.scope };
         service::create(state, scope, ServiceId::from_entropy((self.new_id)()), &spec.into())
     }
@@ -192,8 +200,8 @@ impl Writer<'_> {
         old: &Service,
     ) -> Result<(StepAction, Decision<Service>), ApiError> {
         let mut spec = members::scaled_like(&step.spec, &old.spec);
-        if let Some(failed) =
-            release.services.iter().find(|it| it.id == old.id && !release.undo.is_empty())
+        if release.direction() == Direction::UndoAfterFailure
+            && let Some(failed) = release.services.iter().find(|it| it.id == old.id)
         {
             // The failed release's own scaling is undone too, unless a user has scaled since.
             spec.mode = if failed.spec.mode == old.spec.mode { step.spec.mode } else { spec.mode };

@@ -10,7 +10,9 @@ use weft_deploy::plan::is_paused;
 use weft_deploy::progress;
 use weft_deploy::progress::{Goal, Progress};
 use weft_deploy::replica::{self, MIN_RUN, ended_badly};
-use weft_proto::object::{ReleaseState, ReleaseStep, Service, StackRelease, Task, UpdateState};
+use weft_proto::object::{
+    ReleaseState, ReleaseStep, Role, Service, StackRelease, Task, UpdateState,
+};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 
@@ -116,7 +118,8 @@ fn min_run(
                 })
         })
     };
-    if step.unproven_before && !step.one_shot && !release.goes_back() && has_worked() {
+    if step.unproven_before && step.role() != Role::OneShot && !release.goes_back() && has_worked()
+    {
         usual.max(MIN_RUN)
     } else if step.before.is_some()
         && !step.replaces_tasks()
