@@ -1,7 +1,7 @@
 //! Promotes, cancels and forgets releases.
 
 use crate::error::ApiError;
-use crate::release::advance;
+use crate::release::conclusion;
 use crate::release::error::ReleaseError;
 use crate::release::history::History;
 use weft_core::transaction::Decision;
@@ -53,7 +53,7 @@ fn cancelled(mut release: StackRelease, user: &str) -> StackRelease {
         release.state = ReleaseState::Running;
     }
     if !release.started {
-        advance::ended(&mut release, ReleaseState::Cancelled);
+        conclusion::ended(&mut release, ReleaseState::Cancelled);
     }
     release
 }

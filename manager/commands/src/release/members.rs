@@ -1,9 +1,11 @@
 //! Finds the services of a stack, and compares them with those of a release.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 pub(super) use weft_core::releases::{restarted_like, same_content, scaled_like};
 use weft_core::store::{Claim, State};
 use weft_proto::Name;
+use weft_proto::label::KnownLabel;
 use weft_proto::object::{ObjectKey, ReleaseStep, Service};
 use weft_proto::spec::{KeptLabel, RUN_LABEL, ServiceSpec, is_only_of_stack, stack_of};
 
@@ -62,4 +64,16 @@ pub(super) fn with_current_labels(state: &State, stack: &Name, step: &ReleaseSte
 pub(super) fn changes_spec(step: &ReleaseStep) -> bool {
     let wanted = |before| step.content().map(|spec| restarted_like(spec, before));
     step.before.as_ref().is_none_or(|before| wanted(before).as_ref() != Some(before))
+}
+
+/// Returns the spec that a step has given its service.
+pub(super) fn written_spec(step: &ReleaseStep) -> Cow<'_, ServiceSpec> {
+    if step.staged { Cow::Owned(without_claims(&step.spec)) } else { Cow::Borrowed(&step.spec) }
+}
+
+/// Returns a spec without its published ports and routes.
+pub(super) fn without_claims(spec: &ServiceSpec) -> ServiceSpec {
+    let mut spec = ServiceSpec { ports: Vec::new(), ..spec.clone() };
+    spec.labels.retain(|key, _| !KnownLabel::ROUTES.iter().any(|label| label.matches(key)));
+    spec
 }

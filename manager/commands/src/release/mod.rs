@@ -1,15 +1,18 @@
 //! Stores the releases of stacks, and rolls them out. See `docs/internals/releases.md`.
 //!
-//! `submit` and `rollback` make a release. On the leader, `advance` decides its next transaction:
+//! `submit` and `rollback` make a release. On the leader, `advance` decides its next transaction
+//! in a `round`, which goes through `judging`, `turn`, `pruning` and `conclusion`.
 //! `step` writes one service as its author would, and `verdict` says whether that service works.
 //! `traffic` says the same of the routes, from `samples` of requests and `probes`.
 //! `requests` has the entry points for users, and `controller::releases` that of the leader.
 
 pub(crate) mod advance;
 pub mod commands;
+mod conclusion;
 pub mod error;
 mod error_rate;
 pub mod history;
+mod judging;
 pub mod listing;
 pub mod members;
 mod new_volumes;
@@ -19,6 +22,7 @@ mod pruning;
 pub(crate) mod replaced_secrets;
 pub mod requests;
 pub mod rollback;
+mod round;
 pub mod samples;
 mod start;
 mod step;
@@ -26,5 +30,6 @@ pub mod step_order;
 mod step_tasks;
 mod submit;
 mod traffic;
+mod turn;
 pub mod verdict;
 mod versions;

@@ -3,12 +3,15 @@
 //! Its successor may need its published ports and routes. The successor is then *staged*: it runs
 //! without them, and gets them in the transaction that removes the old service.
 
+use crate::error::ApiError;
+use crate::release::round::{Round, author_scope, skipped};
+use crate::release::step::Writer;
 use crate::release::verdict::{Observed, Verdict};
 use crate::release::{members, start, verdict};
-use std::borrow::Cow;
 use std::time::Duration;
 use weft_core::store::State;
-use weft_proto::label::KnownLabel;
+use weft_core::transaction::Decision;
+use weft_proto::command::Change;
 use weft_proto::object::{Direction, ReleaseStep, StackRelease, StepAction, StepGoal, StepState};
 use weft_proto::spec::{Resources, ServiceSpec};
 use weft_proto::task_state::TaskState;
@@ -16,6 +19,66 @@ use weft_proto::time::Timestamp;
 
 /// How long a task waits for other room before it gets that of a service which is to be removed.
 const ROOM_WAIT: Duration = Duration::from_secs(3);
+
+impl Round<'_> {
+    /// Takes a refused step without the ports and routes that a service which is to be removed has.
+    pub(super) fn stage(&self, step: &ReleaseStep) -> Option<Decision<ReleaseStep>> {
+        let mut taken = self.take(&staged(self.state, &self.release, step)?).ok()?;
+        taken.outcome.spec.ports.clone_from(&step.spec.ports);
+        taken.outcome.spec.labels.clone_from(&step.spec.labels);
+        taken.outcome.staged = taken.outcome.state == StepState::Applied;
+        Some(taken)
+    }
+
+    /// Removes the next service once the others work, and gives a staged one what that frees.
+    pub(super) fn prune(&mut self, others_wait: bool) -> Option<Vec<Change>> {
+        let (state, release) = (self.state, &self.release);
+        let next = next(state, release);
+        if let Some(failed) = obstacle(release) {
+            let at = next?;
+            self.release.steps_mut()[at] = skipped(&release.steps()[at], &failed.spec.name);
+            return None;
+        }
+        let is_due = next.is_none_or(|at| {
+            has_begun(release)
+                || is_in_the_way(state, release, &release.steps()[at].spec, self.seen.now)
+                || !others_wait && others_work(state, release, self.seen)
+        });
+        if !is_due {
+            return None;
+        }
+        let mut changes = Vec::new();
+        if let Some(at) = next {
+            changes = self.record(at, self.take(&release.steps()[at]))?;
+        }
+        changes.extend(self.hand_over(&changes).unwrap_or_default());
+        Some(changes).filter(|changes| !changes.is_empty())
+    }
+
+    /// Gives a staged service its ports and routes, if they are free after the `removal`.
+    fn hand_over(&mut self, removal: &[Change]) -> Option<Vec<Change>> {
+        let (state, release) = (self.state, &self.release);
+        let complete = |step: &ReleaseStep| -> Result<_, ApiError> {
+            let writer = Writer {
+                scope: &author_scope(state, release)?,
+                now: self.seen.now,
+                new_id: self.new_id,
+            };
+            let after =
+                if removal.is_empty() { state.clone() } else { writer.apply(state, removal)? };
+            let mut taken = writer.take(&after, release, step)?;
+            writer.apply(&after, &taken.changes)?;
+            (taken.outcome.action, taken.outcome.staged) = (step.action, false);
+            Ok(taken)
+        };
+        let may_be_freed_later = next(state, release).is_some();
+        let staged = release.steps().iter().enumerate().filter(|(_, step)| step.staged);
+        let (at, taken) = staged
+            .map(|(at, step)| (at, complete(step)))
+            .find(|(_, taken)| taken.is_ok() || !may_be_freed_later)?;
+        self.record(at, taken)
+    }
+}
 
 /// Checks whether a step is a removal that waits for the others. A service whose data another one
 /// takes over cannot wait, and an automatic rollback removes what has failed.
@@ -32,7 +95,7 @@ pub(super) fn next(state: &State, release: &StackRelease) -> Option<usize> {
 }
 
 /// Returns the step whose failure keeps the old services.
-pub(super) fn obstacle(release: &StackRelease) -> Option<&ReleaseStep> {
+fn obstacle(release: &StackRelease) -> Option<&ReleaseStep> {
     release.steps().iter().find(|step| {
         step.goal == StepGoal::Deploy
             && !step.error.is_empty()
@@ -48,7 +111,7 @@ pub(super) fn has_begun(release: &StackRelease) -> bool {
 }
 
 /// Checks whether all services that the release has changed so far work.
-pub(super) fn others_work(state: &State, release: &StackRelease, seen: &Observed) -> bool {
+fn others_work(state: &State, release: &StackRelease, seen: &Observed) -> bool {
     let mut changed =
         release.steps().iter().filter(|it| it.goal == StepGoal::Deploy && it.has_acted());
     changed.all(|step| {
@@ -57,7 +120,7 @@ pub(super) fn others_work(state: &State, release: &StackRelease, seen: &Observed
 }
 
 /// Checks whether a new task waits for an address, or for what the `removed` service holds on its nodes.
-pub(super) fn is_in_the_way(
+fn is_in_the_way(
     state: &State,
     release: &StackRelease,
     removed: &ServiceSpec,
@@ -76,26 +139,15 @@ pub(super) fn is_in_the_way(
 
 /// Returns a refused step without its published ports and routes, if it may get them later. A service
 /// that has some of its own would lose those.
-pub(super) fn staged(
-    state: &State,
-    release: &StackRelease,
-    step: &ReleaseStep,
-) -> Option<ReleaseStep> {
+fn staged(state: &State, release: &StackRelease, step: &ReleaseStep) -> Option<ReleaseStep> {
     let old = members::named(state, &release.stack, &step.spec.name);
     let may_wait = step.goal == StepGoal::Deploy
         && !step.spec.mode.is_job()
         && old.is_none_or(|old| !start::takes_requests(state, old))
         && next(state, release).is_some();
-    may_wait.then(|| ReleaseStep { spec: without_claims(&step.spec), staged: true, ..step.clone() })
-}
-
-/// Returns the spec that a step has given its service.
-pub(super) fn written_spec(step: &ReleaseStep) -> Cow<'_, ServiceSpec> {
-    if step.staged { Cow::Owned(without_claims(&step.spec)) } else { Cow::Borrowed(&step.spec) }
-}
-
-fn without_claims(spec: &ServiceSpec) -> ServiceSpec {
-    let mut spec = ServiceSpec { ports: Vec::new(), ..spec.clone() };
-    spec.labels.retain(|key, _| !KnownLabel::ROUTES.iter().any(|label| label.matches(key)));
-    spec
+    may_wait.then(|| ReleaseStep {
+        spec: members::without_claims(&step.spec),
+        staged: true,
+        ..step.clone()
+    })
 }

@@ -2,7 +2,7 @@
 
 use crate::release::error::ReleaseError;
 use crate::release::history::History;
-use crate::release::{members, pruning, replaced_secrets, start, step_tasks, versions};
+use crate::release::{members, replaced_secrets, start, step_tasks, versions};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use weft_core::orchestrator;
@@ -245,7 +245,7 @@ pub(super) fn undo(state: &State, release: &StackRelease) -> Result<Vec<ReleaseS
 fn risk(state: &State, release: &StackRelease, step: &ReleaseStep) -> Option<String> {
     let name = &step.spec.name;
     let is_own = |spec: &ServiceSpec| {
-        let written = pruning::written_spec(step);
+        let written = members::written_spec(step);
         // A service that goes back by itself keeps its new update settings.
         let returned = step.before.as_ref().map(|before| orchestrator::restored(&written, before));
         [&*written]

@@ -9,7 +9,7 @@ use crate::release::history::History;
 use crate::release::step::Writer;
 use crate::release::step_order::take_steps;
 use crate::release::verdict::{Observed, Verdict};
-use crate::release::{advance, members, start, verdict};
+use crate::release::{conclusion, members, start, verdict};
 use crate::secret_or_config::SecretOrConfigError;
 use crate::service;
 use crate::service::{file_refs, replica_volumes, warnings};
@@ -266,10 +266,10 @@ pub(super) fn enqueue(
     let mut changes = Vec::new();
     for waiting in open.iter().filter(|it| !it.started && covers(&release, it)) {
         let mut waiting = StackRelease {
-            reason: advance::superseded_by(&release),
+            reason: conclusion::superseded_by(&release),
             ..StackRelease::clone(waiting)
         };
-        advance::ended(&mut waiting, ReleaseState::Superseded);
+        conclusion::ended(&mut waiting, ReleaseState::Superseded);
         changes.push(Change::update(waiting));
     }
     if open.len() - changes.len() >= MAX_OPEN {

@@ -3,7 +3,7 @@
 use super::follows_its_owner;
 use crate::release::verdict::Verdict;
 use crate::release::verdict::facts::Facts;
-use crate::release::{members, pruning, step_tasks};
+use crate::release::{members, step_tasks};
 use std::collections::BTreeSet;
 use weft_core::network::left_ports::LeftPorts;
 use weft_core::orchestrator::failure_reason;
@@ -38,7 +38,7 @@ pub(super) fn own_service<'a>(
 ) -> Result<&'a Service, Verdict> {
     let failed = |error: &str| Verdict::Failed { error: error.to_owned(), task: None };
     let service = state.service(step.id).ok_or_else(|| failed("it was removed meanwhile"))?;
-    if members::same_content(&pruning::written_spec(step), &service.spec) {
+    if members::same_content(&members::written_spec(step), &service.spec) {
         return Ok(service);
     }
     Err(match service.update.as_ref().filter(|it| it.state.is_rollback()) {
