@@ -64,8 +64,8 @@ pub(super) fn read(wire: wire::StackRelease) -> Result<StackRelease, ConvertErro
         prune: wire.prune,
         force: wire.force,
         unselected: unselected.into_iter().collect(),
-        services: field::list("services", wire.services, read_step)?,
-        undo: field::list("undo", wire.undo, read_step)?,
+        services: field::list("services", wire.services, read_step)?.into_iter().collect(),
+        undo: field::list("undo", wire.undo, read_step)?.into_iter().collect(),
     })
 }
 

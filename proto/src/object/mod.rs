@@ -33,6 +33,7 @@ mod secret_or_config;
 mod service;
 mod stack_release;
 mod start_limit;
+mod steps;
 mod stored_files;
 mod stored_image;
 mod task;
@@ -102,6 +103,7 @@ pub use stack_release::{
     StepAction, StepDependency, StepGoal, StepState,
 };
 pub use start_limit::StartLimit;
+pub use steps::{Steps, StepsIter};
 pub use stored_files::StoredFiles;
 pub use stored_image::{Blob, ImageOrigin, StoredImage};
 pub use task::{Task, TaskStatus};

@@ -3,7 +3,7 @@
 use crate::id::{ReleaseId, SecretOrConfigId, ServiceId, TaskId};
 use crate::name::Name;
 use crate::named_enum::named_enum;
-use crate::object::{Author, Baseline, Meta};
+use crate::object::{Author, Baseline, Meta, Steps};
 use crate::spec::ServiceSpec;
 use crate::time::Timestamp;
 use std::collections::BTreeSet;
@@ -43,9 +43,9 @@ pub struct StackRelease {
     /// Services that are in the files, but are left as they are.
     pub unselected: BTreeSet<Name>,
     /// What it does to each service.
-    pub services: Vec<ReleaseStep>,
+    pub services: Steps,
     /// What its automatic rollback does.
-    pub undo: Vec<ReleaseStep>,
+    pub undo: Steps,
 }
 
 /// Who made a release, and from what.
@@ -266,7 +266,7 @@ impl StackRelease {
     }
 
     /// Returns the steps that are being taken: those of its automatic rollback once that has begun.
-    pub fn steps(&self) -> &[ReleaseStep] {
+    pub fn steps(&self) -> &Steps {
         match self.direction() {
             Direction::Forward | Direction::RollbackByUser => &self.services,
             Direction::UndoAfterFailure => &self.undo,
@@ -274,7 +274,7 @@ impl StackRelease {
     }
 
     /// See [`StackRelease::steps`].
-    pub fn steps_mut(&mut self) -> &mut [ReleaseStep] {
+    pub fn steps_mut(&mut self) -> &mut Steps {
         match self.direction() {
             Direction::Forward | Direction::RollbackByUser => &mut self.services,
             Direction::UndoAfterFailure => &mut self.undo,
@@ -288,7 +288,7 @@ impl StackRelease {
 
     /// Returns the last step for a service.
     pub fn step(&self, service: &Name) -> Option<&ReleaseStep> {
-        self.undo.iter().chain(&self.services).find(|step| step.spec.name == *service)
+        self.undo.named(service).or_else(|| self.services.named(service))
     }
 
     /// Returns the specs that it may yet write or be returned to, with the IDs of their services.

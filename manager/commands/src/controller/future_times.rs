@@ -22,7 +22,7 @@ pub(super) fn of_release(release: &StackRelease, now: Timestamp) -> Option<Chang
     let mut times = release.steps().iter().map(|step| step.since).chain([release.meta.updated_at]);
     times.any(|at| is_future(at, now)).then(|| {
         let mut release = release.clone();
-        release.steps_mut().iter_mut().for_each(|step| step.since = step.since.min(now));
+        release.steps_mut().update_all(|step| step.since = step.since.min(now));
         Change::update(release)
     })
 }

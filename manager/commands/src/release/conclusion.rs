@@ -10,8 +10,8 @@ use weft_core::orchestrator;
 use weft_core::store::State;
 use weft_proto::command::Change;
 use weft_proto::object::{
-    Direction, ReleaseKind, ReleaseState, ReleaseStep, StackRelease, StepGoal, StepState, Task,
-    UpdateState,
+    Direction, ReleaseKind, ReleaseState, ReleaseStep, StackRelease, StepGoal, StepState, Steps,
+    Task, UpdateState,
 };
 use weft_proto::spec::FailureAction;
 
@@ -90,15 +90,12 @@ impl Round<'_> {
     fn note_unverified(&mut self) {
         let release = self.release.clone();
         let routed: Vec<_> = probes::routed(self.state, &release).map(|it| it.id).collect();
-        for step in self
-            .release
-            .services
-            .iter_mut()
-            .filter(|it| it.baseline.is_some() && routed.contains(&it.id))
-        {
-            step.unverified =
-                traffic::unverified(&release, step, &self.seen.traffic).unwrap_or_default();
-        }
+        let traffic = &self.seen.traffic;
+        self.release.services.update_all(|step| {
+            if step.baseline.is_some() && routed.contains(&step.id) {
+                step.unverified = traffic::unverified(&release, step, traffic).unwrap_or_default();
+            }
+        });
     }
 
     /// Ends the release once nothing that it has begun goes on unwatched.
@@ -107,14 +104,15 @@ impl Round<'_> {
         let why = format!("release {} is {end}", self.release.number);
         let is_cancelled = end == ReleaseState::Cancelled && self.release.started;
         self.release.closing = Some(end);
-        for step in self.release.steps_mut().iter_mut().filter(|it| it.goal != StepGoal::Leave) {
+        let steps = self.release.steps().clone();
+        for (at, step) in steps.iter().enumerate().filter(|(_, it)| it.goal != StepGoal::Leave) {
             let Some(service) = state.service(step.id).filter(|it| !it.stopped) else { continue };
             let is_own_job =
                 step.runs_once() && step.has_acted() && step.state == StepState::Applied;
             let is_in_the_way =
                 (step.awaited || changes_spec(step)) && step_tasks::is_working(state, step);
             if is_cancelled && (is_own_job || is_in_the_way) {
-                step.stopped = true;
+                self.release.steps_mut().update(at, |step| step.stopped = true);
                 return Some(vec![Change::update(orchestrator::stopped(service))]);
             }
             if update_state(state, step) == Some(UpdateState::Updating)
@@ -129,7 +127,7 @@ impl Round<'_> {
 }
 
 /// Names the failed services that have no old task left.
-fn outages(state: &State, steps: &[ReleaseStep]) -> String {
+fn outages(state: &State, steps: &Steps) -> String {
     let is_down = |step: &&ReleaseStep| {
         let is_old = |task: &Arc<Task>| task.is_wanted() && task.spec != step.spec.task;
         step.state == StepState::Failed
@@ -151,10 +149,10 @@ pub(super) fn ended(release: &mut StackRelease, state: ReleaseState) {
     release.state = state;
     release.closing = None;
     if state == ReleaseState::Succeeded {
-        release.services.iter_mut().for_each(|step| step.baseline = None);
+        release.services.update_all(|step| step.baseline = None);
     }
     if !release.started {
-        release.services.clear();
+        release.services = Steps::default();
     }
 }
 

@@ -12,7 +12,7 @@ use weft_core::store::State;
 use weft_proto::command::Change;
 use weft_proto::object::{
     Meta, ReleaseKind, ReleaseSource, ReleaseState, ReleaseStep, Service, StackRelease, StepGoal,
-    StepState,
+    StepState, Steps,
 };
 use weft_proto::spec::ServiceSpec;
 use weft_proto::time::Timestamp;
@@ -80,8 +80,8 @@ impl History {
             prune: false,
             force: false,
             unselected: BTreeSet::new(),
-            services: Vec::new(),
-            undo: Vec::new(),
+            services: Steps::default(),
+            undo: Steps::default(),
         }
     }
 
@@ -122,9 +122,9 @@ impl History {
         }
         let mut release =
             start::started(state, &self.next(ReleaseKind::Manual, source(state, &changed, now)));
-        release.services.extend(removed);
         let seen = Observed { now, ..Observed::default() };
-        let mut steps = std::mem::take(&mut release.services);
+        let present = std::mem::take(&mut release.services);
+        let mut steps = Vec::from_iter(present.iter().cloned().chain(removed));
         for step in &mut steps {
             let earlier = earlier(&step.spec.name);
             step.before = earlier.and_then(left_by).cloned();
@@ -153,7 +153,7 @@ impl History {
             (false, true) => ReleaseState::Running,
             (false, false) => ReleaseState::Succeeded,
         };
-        Some(StackRelease { services: steps, ..release })
+        Some(StackRelease { services: Steps::from_iter(steps), ..release })
     }
 
     fn has_worked(&self, spec: &ServiceSpec) -> bool {

@@ -26,10 +26,12 @@ impl Round<'_> {
         let (state, seen, release) = (self.state, self.seen, self.release.clone());
         let mut verdicts = Vec::new();
         let mut findings = traffic::judge(state, &release, &seen.traffic);
-        for step in self.release.steps_mut() {
-            let finding = findings.remove(&step.id);
-            match judge_step(state, &release, step, finding, seen) {
+        let steps = self.release.steps_mut();
+        for at in 0..steps.len() {
+            let finding = findings.remove(&steps[at].id);
+            match steps.update(at, |step| judge_step(state, &release, step, finding, seen)) {
                 Some(Verdict::Failed { .. }) => {
+                    let step = &steps[at];
                     let action = step.spec.update.failure_action;
                     if let Some(change) = pause(state, step, action, &step.error, seen) {
                         return Judgment::Pause(Box::new(change));

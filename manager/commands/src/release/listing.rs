@@ -9,7 +9,7 @@ use weft_core::store::State;
 use weft_deploy::replica;
 use weft_proto::object::{
     Direction, ReleaseKind, ReleaseState, ReleaseStep, StackRelease, StepAction, StepGoal,
-    StepState,
+    StepState, Steps,
 };
 use weft_proto::spec::{RestartCondition, ServiceSpec};
 use weft_proto::{Name, wire};
@@ -27,7 +27,7 @@ pub fn release(
             && step.has_acted()
             && verdict::judge(state, release, step, seen).0 == Verdict::Monitored
     };
-    let steps = |steps: &[ReleaseStep], is_live: bool| {
+    let steps = |steps: &Steps, is_live: bool| {
         let seen = (is_live && is_current).then_some(seen);
         steps.iter().map(|it| step(state, release, it, seen)).collect()
     };

@@ -36,7 +36,8 @@ impl Round<'_> {
         let next = next(state, release);
         if let Some(failed) = obstacle(release) {
             let at = next?;
-            self.release.steps_mut()[at] = skipped(&release.steps()[at], &failed.spec.name);
+            let kept = skipped(&release.steps()[at], &failed.spec.name);
+            self.release.steps_mut().set(at, kept);
             return None;
         }
         let is_due = next.is_none_or(|at| {

@@ -11,7 +11,7 @@ use weft_core::store::State;
 use weft_proto::defaults;
 use weft_proto::object::{
     ReleaseKind, ReleaseSource, ReleaseState, ReleaseStep, Role, StackRelease, StepAction,
-    StepDependency, StepGoal, StepState,
+    StepDependency, StepGoal, StepState, Steps,
 };
 use weft_proto::spec::ServiceSpec;
 
@@ -211,8 +211,8 @@ pub(super) fn may_change_data(state: &State, release: &StackRelease, step: &Rele
 }
 
 /// Returns the steps that undo a failed release, or why that is left to a person.
-pub(super) fn undo(state: &State, release: &StackRelease) -> Result<Vec<ReleaseStep>, String> {
-    let mut steps = Vec::new();
+pub(super) fn undo(state: &State, release: &StackRelease) -> Result<Steps, String> {
+    let mut steps = Steps::default();
     let mut added = Vec::new();
     for step in release.services.iter().filter(|step| step.has_acted()) {
         if let Some(risk) = risk(state, release, step) {
@@ -237,9 +237,8 @@ pub(super) fn undo(state: &State, release: &StackRelease) -> Result<Vec<ReleaseS
             }
         }
     }
-    let retired: Vec<_> =
-        added.iter().map(|it| start::retired(state, release, &steps, it)).collect();
-    Ok([retired, steps].concat())
+    let retired = added.iter().map(|it| start::retired(state, release, &steps, it));
+    Ok(retired.chain(steps.iter().cloned()).collect())
 }
 
 fn risk(state: &State, release: &StackRelease, step: &ReleaseStep) -> Option<String> {

@@ -63,15 +63,15 @@ impl Round<'_> {
         at: usize,
         taken: Result<Decision<ReleaseStep>, ApiError>,
     ) -> Option<Vec<Change>> {
-        let step = &mut self.release.steps_mut()[at];
+        let steps = self.release.steps_mut();
         match taken {
             Ok(Decision { changes, outcome }) => {
-                *step = outcome;
+                steps.set(at, outcome);
                 self.took_step = true;
                 Some(changes)
             }
             Err(error) => {
-                fail(step, &error.to_string());
+                steps.update(at, |step| fail(step, &error.to_string()));
                 None
             }
         }

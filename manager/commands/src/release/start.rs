@@ -6,7 +6,7 @@ use weft_core::orchestrator;
 use weft_core::store::State;
 use weft_deploy::plan::takes_over;
 use weft_proto::object::{
-    ReleaseState, ReleaseStep, Role, Service, StackRelease, StepGoal, StepState,
+    ReleaseState, ReleaseStep, Role, Service, StackRelease, StepGoal, StepState, Steps,
 };
 use weft_proto::spec::RestartCondition;
 use weft_proto::wire;
@@ -18,18 +18,17 @@ pub(super) const MAX_ERROR: usize = 512;
 
 /// Returns the release running, with a step for every service of the stack.
 pub(super) fn started(state: &State, waiting: &StackRelease) -> StackRelease {
-    let mut release =
-        StackRelease { started: true, state: ReleaseState::Running, ..waiting.clone() };
-    let services = members::of_stack(state, &release.stack);
+    let services = members::of_stack(state, &waiting.stack);
     let others = services.iter().filter(|service| waiting.step(&service.spec.name).is_none());
     // These come first, because the others may need their ports, routes and data.
-    release.services.splice(0..0, others.map(|service| unlisted(state, waiting, service)));
-    let history = state.releases_of(release.stack.as_str());
+    let mut steps = Vec::from_iter(others.map(|service| unlisted(state, waiting, service)));
+    steps.extend(waiting.services.iter().cloned());
+    let history = state.releases_of(waiting.stack.as_str());
     let last = history.iter().rfind(|earlier| earlier.started);
-    let goes_back = release.goes_back();
-    for step in &mut release.services {
+    let goes_back = waiting.goes_back();
+    for step in &mut steps {
         versions::keep_unchanged(state, waiting, step);
-        let Some(service) = members::named(state, &release.stack, &step.spec.name) else {
+        let Some(service) = members::named(state, &waiting.stack, &step.spec.name) else {
             continue;
         };
         let earlier =
@@ -47,7 +46,8 @@ pub(super) fn started(state: &State, waiting: &StackRelease) -> StackRelease {
             step.spec = service.spec.clone();
         }
     }
-    release
+    let services = Steps::from_iter(steps);
+    StackRelease { started: true, state: ReleaseState::Running, services, ..waiting.clone() }
 }
 
 /// Records the service as the release finds it.
@@ -110,7 +110,7 @@ fn unlisted(state: &State, release: &StackRelease, service: &Service) -> Release
 pub(super) fn retired(
     state: &State,
     release: &StackRelease,
-    steps: &[ReleaseStep],
+    steps: &Steps,
     service: &Service,
 ) -> ReleaseStep {
     let has_data = !service.spec.mode.is_job()
@@ -124,7 +124,7 @@ pub(super) fn retired(
 fn successor<'a>(
     state: &State,
     release: &StackRelease,
-    steps: &'a [ReleaseStep],
+    steps: &'a Steps,
     service: &Service,
 ) -> Option<&'a ReleaseStep> {
     steps.iter().find(|step| succeeds(state, release, step, &service.spec))

@@ -154,13 +154,13 @@ pub(super) fn dry_run(
     let refusals = take_steps(Vec::from_iter(0..taken.services.len()), |&at| {
         let written = writer.take(&after, &taken, &taken.services[at])?;
         after = writer.apply(&after, &written.changes)?;
-        taken.services[at] = written.outcome;
+        taken.services.set(at, written.outcome);
         Ok(())
     });
     if let Some((at, error)) = refusals.into_iter().next() {
         return Err(refused(taken.services[at].spec.name.as_str(), error));
     }
-    for step in &mut release.services {
+    release.services.update_all(|step| {
         if let Some(admitted) = taken.step(&step.spec.name) {
             let requested = std::mem::replace(&mut step.spec, admitted.spec.clone());
             // Otherwise a label that it is to remove would count as omitted, and stay.
@@ -168,7 +168,7 @@ pub(super) fn dry_run(
             // The version with the same data may no longer be in use when its turn comes.
             set_versions(&mut step.spec, |file| version_of(&requested.task, file.secret_or_config));
         }
-    }
+    });
     let written = taken.services.iter().filter(|it| it.has_acted() && it.goal == StepGoal::Deploy);
     let written: Vec<&Service> = written.filter_map(|it| Some(&**after.service(it.id)?)).collect();
     // Only now, since a later step may keep the replicas of an earlier one together, or take over its

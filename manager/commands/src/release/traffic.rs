@@ -52,9 +52,9 @@ pub(super) fn measure(state: &State, release: &mut StackRelease, traffic: &Traff
         }
         measured.insert(step.id, baseline);
     }
-    for step in &mut release.services {
+    release.services.update_all(|step| {
         step.baseline = step.baseline.take().or(measured.remove(&step.id));
-    }
+    });
     true
 }
 

@@ -50,7 +50,7 @@ impl Round<'_> {
             };
             match taken {
                 Ok(Decision { changes, outcome }) => {
-                    self.release.steps_mut()[at] = outcome;
+                    self.release.steps_mut().set(at, outcome);
                     if !changes.is_empty() {
                         self.took_step = true;
                         return Some(changes);
@@ -68,7 +68,7 @@ impl Round<'_> {
         if let Some((at, error)) = refused
             && steps.iter().all(|step| step.state != StepState::Applied)
         {
-            fail(&mut steps[at], &error.to_string());
+            steps.update(at, |step| fail(step, &error.to_string()));
         }
         None
     }

@@ -9,7 +9,7 @@ use crate::release::members;
 use std::collections::BTreeMap;
 use weft_core::secret_or_config::{set_versions, version_in_stack, version_in_use, version_of};
 use weft_core::store::State;
-use weft_proto::object::{ReleaseKind, ReleaseStep, StackRelease, StepGoal, StepState};
+use weft_proto::object::{ReleaseKind, ReleaseStep, StackRelease, StepGoal, StepState, Steps};
 use weft_proto::spec::{FileRef, SecretOrConfigKind, ServiceSpec};
 use weft_proto::{Name, SecretOrConfigId};
 
@@ -49,7 +49,7 @@ pub(super) fn for_rollback(
     is_named: bool,
 ) -> StackRelease {
     let mut release = target.clone();
-    for step in &mut release.services {
+    release.services.update_all(|step| {
         let is_untouched = step.before.as_ref() == Some(&step.spec);
         let service = step.spec.name.clone();
         let way = WayBack { state, history, target: target.number, service: &service, is_named };
@@ -57,7 +57,7 @@ pub(super) fn for_rollback(
         if is_untouched {
             step.before = Some(step.spec.clone());
         }
-    }
+    });
     release
 }
 
@@ -103,14 +103,14 @@ pub(super) fn before_change(
     manual: &StackRelease,
 ) -> StackRelease {
     let working = before_failure(state, manual);
-    for step in &mut target.services {
+    target.services.update_all(|step| {
         if !working.is_empty() {
             set_versions(&mut step.spec, |file| working.get(&file.secret_or_config).copied());
         } else if let Some(before) = manual.step(&step.spec.name).and_then(|it| it.before.as_ref())
         {
             set_versions(&mut step.spec, |file| version_of(&before.task, file.secret_or_config));
         }
-    }
+    });
     target
 }
 
@@ -177,7 +177,7 @@ impl WayBack<'_> {
     /// Lists the versions that the releases after the target have found and written. For a service that
     /// does not use it now, those of the whole stack count.
     fn changes(&self, id: SecretOrConfigId, is_held: bool) -> Vec<(u64, Cause)> {
-        let newest = |steps: &[ReleaseStep], spec: fn(&ReleaseStep) -> Option<&ServiceSpec>| {
+        let newest = |steps: &Steps, spec: fn(&ReleaseStep) -> Option<&ServiceSpec>| {
             let steps = steps.iter().filter(|step| !is_held || step.spec.name == *self.service);
             steps.filter_map(|step| version_of(&spec(step)?.task, id)).max()
         };

@@ -151,8 +151,13 @@ impl Rollout<'_> {
             }
         }
         let mut release = old.clone();
-        let steps = release.services.iter_mut().chain(&mut release.undo);
-        steps.filter(|step| !later.contains(&step.spec.name)).for_each(|step| self.rewrite(step));
+        for steps in [&mut release.services, &mut release.undo] {
+            steps.update_all(|step| {
+                if !later.contains(&step.spec.name) {
+                    self.rewrite(step);
+                }
+            });
+        }
         if release == *old && changes.is_empty() {
             return None;
         }
