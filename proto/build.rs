@@ -42,6 +42,7 @@ fn main() -> Result<(), Box<dyn Error>> {
             ".weft.v1.MaterialRecord",
             ".weft.v1.CreateMaterialRequest",
             ".weft.v1.UpdateMaterialRequest",
+            ".weft.v1.CommandPart",
             ".weft.v1.ExecStart",
             ".weft.v1.DnsCredentials",
             ".weft.v1.BackupTarget",

@@ -1,6 +1,12 @@
 //! Defines commands: the transactions in the Raft log, which are the only way to change the
 //! cluster's state.
 
+mod part;
+mod release_update;
+
+pub use part::{CommandPart, MAX_COMMAND_BYTES, MAX_ENTRY_BYTES, MAX_RELEASE_BYTES};
+pub use release_update::ReleaseUpdate;
+
 use crate::audit::{Actor, AuditRecord};
 use crate::id::CommandId;
 use crate::object::{Object, ObjectKey, RemovedNode};
@@ -47,9 +53,21 @@ pub enum Change {
         /// Precondition on the current object.
         expect: Precondition,
     },
+    /// Replaces some steps of a release. It is a conflict if that has changed since it was read,
+    /// except by earlier changes of this transaction.
+    UpdateRelease(ReleaseUpdate),
 }
 
 impl Change {
+    /// Returns the key of its object.
+    pub fn key(&self) -> ObjectKey {
+        match self {
+            Change::Put { object, .. } => object.key(),
+            Change::Delete { key, .. } | Change::Guard { key, .. } => *key,
+            Change::UpdateRelease(update) => ObjectKey::Release(update.release.id),
+        }
+    }
+
     /// Creates an object; a conflict if it exists.
     pub fn create(object: impl Into<Object>) -> Change {
         Change::Put { object: object.into(), expect: Precondition::Absent }
@@ -80,6 +98,15 @@ pub struct Command {
     pub changes: Vec<Change>,
     /// The caller, for the audit log; `None`: the cluster itself.
     pub actor: Option<Actor>,
+}
+
+/// What a log entry holds, alone or in a batch.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Proposal {
+    /// A whole command.
+    Command(Command),
+    /// A part of a large one.
+    Part(CommandPart),
 }
 
 /// Reason for rejecting a transaction, of which nothing was applied.
@@ -134,4 +161,6 @@ pub struct StoreSnapshot {
     pub removed: Vec<RemovedNode>,
     /// Audit log, oldest first.
     pub audit: Vec<AuditRecord>,
+    /// Parts of the commands that are not complete yet, oldest first.
+    pub parts: Vec<CommandPart>,
 }

@@ -16,6 +16,7 @@ macro_rules! redacted {
     )*};
 }
 redacted! {
+    CommandPart { upload_id, command_id, at_ms, number, count }
     DnsCredentials {}
     MaterialVersion { number, at_ms }
     MaterialRecord { kind, id, version, name, template }

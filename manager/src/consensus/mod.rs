@@ -17,6 +17,9 @@
 //!
 //! After an unknown outcome a command can be retried: its ID makes it idempotent.
 //!
+//! A release that is larger than an entry is sent in parts, one after the other, and is applied with
+//! the last one: see [`weft_core::store::LogEntries`].
+//!
 //! # Reads
 //!
 //! A linearizable read requests a read index from the leader. The leader confirms its leadership

@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::transport::Channel;
 use weft_core::entropy::Entropy;
-use weft_core::store::View;
+use weft_core::store::{LogEntries, View};
 use weft_proto::command::{Change, Command, CommandResult};
 use weft_proto::convert::decode_result;
 use weft_proto::time::Clock;
@@ -154,12 +154,25 @@ impl ClusterProposer {
             at: self.clock.timestamp(),
             actor: request_context::current_actor(&self.store.view(), here, &changes),
             changes,
+        };
+        let new_id = || CommandId::from_entropy(self.entropy.bits());
+        let entries = LogEntries::of(&self.store.view(), &command, new_id)
+            .map_err(|error| ProposeError::TooLarge(error.to_string()))?;
+        drop(command);
+        for part in &entries.earlier {
+            let (_, accepted) = self.append(part).await?;
+            accepted?;
         }
-        .encode();
-        let logged = self.until_done(|| self.to_leader.send(command.clone())).await?;
+        let (index, result) = self.append(&entries.last).await?;
+        outcome(result, self.applied(index).await.is_some())
+    }
+
+    /// Commits an encoded command or part, and returns its log index and its result.
+    async fn append(&self, encoded: &[u8]) -> Result<(u64, CommandResult), ProposeError> {
+        let logged = self.until_done(|| self.to_leader.send(encoded.to_vec())).await?;
         let result = decode_result(&logged.result)
             .map_err(|problem| ProposeError::NoLeader(format!("invalid response: {problem}")))?;
-        outcome(result, self.applied(logged.index).await.is_some())
+        Ok((logged.index, result))
     }
 
     /// Returns the local state once it has applied the entry; `None` on timeout.

@@ -4,6 +4,7 @@ use crate::consensus::vault::Vault;
 use std::path::Path;
 use std::sync::Arc;
 use weft_proto::ClusterId;
+use weft_proto::command::MAX_ENTRY_BYTES;
 use weft_raft::{KeyFileError, Member, RaftConfig, Sealing};
 
 /// Returns the configuration of a member whose log is in `dir`. Its content is encrypted with keys
@@ -20,6 +21,7 @@ pub fn raft_config(
 ) -> Result<RaftConfig, KeyFileError> {
     vault.ready(weft_raft::has_log(dir))?;
     let mut config = RaftConfig::new(me, cluster, dir);
+    config.max_command = MAX_ENTRY_BYTES;
     config.sealing = Sealing::with(vault.clone());
     Ok(config)
 }

@@ -41,7 +41,7 @@ impl StateMachine for StoreMachine {
         let mut decoder = self.decoder.lock();
         let commands = commands
             .iter()
-            .map(|bytes| decoder.command(bytes).map_err(|problem| undecodable(index, &problem)));
+            .map(|bytes| decoder.proposal(bytes).map_err(|problem| undecodable(index, &problem)));
         let results = self.store.apply_all(index, entry.len(), commands);
         let mut results = results.iter().map(encode_result);
         if batch {

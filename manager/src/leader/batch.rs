@@ -41,8 +41,10 @@ impl AtomicUnit {
             {
                 ObjectKey::Cluster
             }
-            Change::Put { object, .. } => object.key(),
-            Change::Delete { key, .. } | Change::Guard { key, .. } => *key,
+            Change::Put { .. }
+            | Change::Delete { .. }
+            | Change::Guard { .. }
+            | Change::UpdateRelease(_) => change.key(),
         };
         let ObjectKey::Task(id) = key else {
             return AtomicUnit::Object(key);

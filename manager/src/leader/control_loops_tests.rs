@@ -9,6 +9,7 @@ use tokio::task::block_in_place;
 use weft_core::fixture;
 use weft_core::fixture::*;
 use weft_proto::ClusterId;
+use weft_proto::object::{ReleaseState, StackRelease};
 use weft_proto::time::{SystemClock, Timestamp};
 use weft_raft::{Capture, Member, RaftConfig, RaftId, RestoreError, StateMachine};
 
@@ -152,6 +153,23 @@ async fn a_transaction_of_an_earlier_term_is_not_committed() {
         let leader = LeaderTerm::new(manager.loops.clone(), term);
         leader.commit("test", &store.view(), vec![Change::create(service(1, 0))].into()).await;
         assert_eq!(store.view().services().count(), services);
+    }
+    raft.shutdown().await;
+}
+
+#[tokio::test]
+async fn the_leader_commits_a_release_that_is_larger_than_a_log_entry_only_in_its_term() {
+    let dir = tempfile::tempdir().unwrap();
+    let manager = lone_manager(dir.path()).await;
+    let ControlLoops { raft, store, .. } = &manager.loops;
+    let term = raft.status().wait_for(|now| now.is_leader).await.unwrap().term;
+    raft.propose(command(1, vec![Change::create(cluster())])).await.unwrap();
+    let release = StackRelease { state: ReleaseState::Succeeded, ..large_release(12, 100_000) };
+    for (term, is_current) in [(term - 1, false), (term, true)] {
+        let leader = LeaderTerm::new(manager.loops.clone(), term);
+        let changes = vec![Change::create(release.clone())];
+        assert_eq!(leader.commit("test", &store.view(), changes.into()).await, is_current);
+        assert_eq!(store.view().stack_release(release.id).is_some(), is_current);
     }
     raft.shutdown().await;
 }

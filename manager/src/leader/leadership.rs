@@ -9,7 +9,7 @@ use crate::request_context::RequestContext;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use weft_commands::controller::Transaction;
-use weft_core::store::State;
+use weft_core::store::{LogEntries, State};
 use weft_proto::CommandId;
 use weft_proto::command::{Change, Command, ConflictKind};
 use weft_proto::convert::decode_result;
@@ -99,7 +99,7 @@ impl LeaderTerm {
         let command =
             Command { id: self.next_id(), at: self.loops.clock.timestamp(), changes, actor };
         let log = TermFencedLog { leader: self, name };
-        let outcome = match log.append(command.encode(), command.changes.len()).await {
+        let outcome = match log.append_whole(state, &command).await {
             BatchResult::Committed => Outcome::Committed,
             BatchResult::Retry => Outcome::Retry,
             BatchResult::Rejected(_) => Outcome::Unchanged,
@@ -150,6 +150,21 @@ impl Log for TermFencedLog<'_> {
 }
 
 impl TermFencedLog<'_> {
+    /// Appends a command, in parts if it is large. Each is fenced, and only the last changes objects.
+    async fn append_whole(&self, state: &State, command: &Command) -> BatchResult {
+        let entries = match LogEntries::of(state, command, || self.leader.next_id()) {
+            Ok(entries) => entries,
+            Err(error) => return BatchResult::Rejected(error.to_string()),
+        };
+        for part in entries.earlier {
+            let result = self.append(part, 0).await;
+            if result != BatchResult::Committed {
+                return result;
+            }
+        }
+        self.append(entries.last, command.changes.len()).await
+    }
+
     async fn append(&self, command: Vec<u8>, count: usize) -> BatchResult {
         let TermFencedLog { leader, name } = *self;
         let applied = match leader.loops.raft.propose_in_term(leader.term, command).await {
@@ -193,12 +208,7 @@ impl TermFencedLog<'_> {
 /// Returns how many batches may be in flight. Tasks of different slots are independent, but changes
 /// to tasks depend on a change to their service, so then each batch waits for those before it.
 fn in_flight(changes: &[Change]) -> usize {
-    let only_tasks = changes.iter().all(|change| match change {
-        Change::Put { object, .. } => matches!(object, Object::Task(_)),
-        Change::Delete { key, .. } | Change::Guard { key, .. } => {
-            matches!(key, ObjectKey::Task(_))
-        }
-    });
+    let only_tasks = changes.iter().all(|change| matches!(change.key(), ObjectKey::Task(_)));
     if only_tasks { IN_FLIGHT } else { 1 }
 }
 

@@ -463,7 +463,10 @@ mod tests {
             .iter()
             .map(|change| match change {
                 Change::Put { object: Object::Node(node), .. } => node.status.state,
-                other @ (Change::Put { .. } | Change::Delete { .. } | Change::Guard { .. }) => {
+                other @ (Change::Put { .. }
+                | Change::Delete { .. }
+                | Change::Guard { .. }
+                | Change::UpdateRelease(_)) => {
                     panic!("{other:?}")
                 }
             })
@@ -594,7 +597,10 @@ mod tests {
             let state = state(vec![node(1).into()]);
             match liveness.plan(&state, begin, at(seconds), Timestamp::default()).remove(0) {
                 Change::Put { object: Object::Node(node), .. } => node.status,
-                other @ (Change::Put { .. } | Change::Delete { .. } | Change::Guard { .. }) => {
+                other @ (Change::Put { .. }
+                | Change::Delete { .. }
+                | Change::Guard { .. }
+                | Change::UpdateRelease(_)) => {
                     panic!("{other:?}")
                 }
             }

@@ -36,7 +36,9 @@ pub(super) fn of(state: &State, changes: &[Change]) -> String {
 fn step(state: &State, change: &Change) -> Option<String> {
     match change {
         // The progress of a release is written along with each of its services.
-        Change::Guard { .. } | Change::Put { object: Object::Release(_), .. } => None,
+        Change::Guard { .. }
+        | Change::Put { object: Object::Release(_), .. }
+        | Change::UpdateRelease(_) => None,
         Change::Delete { key, .. } => {
             let item = state.item(*key)?;
             Some(format!("removed {} {}", kind(*key), name(&item)))
@@ -194,7 +196,10 @@ pub(super) fn node(state: &State, id: NodeId, changes: &[Change]) -> String {
             Change::Put { object: Object::Node(node), .. } if node.id == id => {
                 Some(node.description.hostname.clone())
             }
-            Change::Put { .. } | Change::Delete { .. } | Change::Guard { .. } => None,
+            Change::Put { .. }
+            | Change::Delete { .. }
+            | Change::Guard { .. }
+            | Change::UpdateRelease(_) => None,
         })
     };
     known.or_else(new).unwrap_or_else(|| id.short().to_owned())

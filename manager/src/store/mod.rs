@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use std::sync::Arc;
 use tokio::sync::watch;
 use weft_core::store::{ChangeSet, Delta, History, Lagged, State, View};
-use weft_proto::command::{Command, CommandResult, Conflict};
+use weft_proto::command::{Command, CommandResult, Conflict, Proposal};
 use weft_proto::time::Timestamp;
 
 /// Holds the live state. It has one writer (the log) and any number of readers.
@@ -70,7 +70,7 @@ impl Store {
 
     /// Applies a committed log entry with a single command.
     pub fn apply(&self, index: u64, command: &Command) -> CommandResult {
-        let mut results = self.apply_all(index, 0, [Ok(command.clone())]);
+        let mut results = self.apply_all(index, 0, [Ok(Proposal::Command(command.clone()))]);
         // One command has one result.
         results.pop().unwrap_or(Ok(index))
     }
@@ -82,7 +82,7 @@ impl Store {
         &self,
         index: u64,
         bytes: usize,
-        commands: impl IntoIterator<Item = Result<Command, Conflict>>,
+        commands: impl IntoIterator<Item = Result<Proposal, Conflict>>,
     ) -> Vec<CommandResult> {
         let commands = commands.into_iter();
         let (count, _) = commands.size_hint();
@@ -90,26 +90,30 @@ impl Store {
         let mut results = Vec::with_capacity(count);
         let mut news = Vec::with_capacity(count);
         for command in commands {
-            let command = match command {
-                Ok(command) => command,
+            let (at, own_bytes, (result, steps, before)) = match command {
+                Ok(Proposal::Command(command)) => {
+                    (command.at, None, state.transact(index, command))
+                }
+                Ok(Proposal::Part(part)) => {
+                    let whole = part.count.saturating_mul(part.data.len());
+                    (part.at, Some(whole), state.transact_part(index, part))
+                }
                 Err(conflict) => {
                     results.push(Err(conflict));
                     continue;
                 }
             };
-            let at = command.at;
-            let (result, steps, before) = state.transact(index, command);
             if let Ok(revision) = result
                 && !steps.is_empty()
             {
-                news.push((revision, at, steps, before));
+                news.push((revision, at, steps, before, own_bytes));
             }
             results.push(result);
         }
         state.advance(index);
         let mut history = self.history.lock();
-        for (revision, at, steps, before) in news {
-            history.push(revision, at, steps, before, bytes / results.len());
+        for (revision, at, steps, before, own_bytes) in news {
+            history.push(revision, at, steps, before, own_bytes.unwrap_or(bytes / results.len()));
         }
         self.current.send_replace(Arc::new(state));
         results

@@ -7,8 +7,8 @@ use crate::assignment::{
 };
 use crate::audit::{Actor, AuditRecord};
 use crate::command::{
-    AppliedCommand, Change, Command, CommandResult, Conflict, ConflictKind, Precondition,
-    StoreSnapshot,
+    AppliedCommand, Change, Command, CommandPart, CommandResult, Conflict, ConflictKind,
+    Precondition, ReleaseUpdate, StoreSnapshot,
 };
 use crate::convert::arbitrary::*;
 use crate::convert::arbitrary_service::*;
@@ -17,7 +17,8 @@ use crate::id::UserId;
 use crate::migrate::Hostnames;
 use crate::object::{
     ContainerId, ContainerStatus, Fingerprint, KeyDigest, MovedPort, NestedVolumes, Object,
-    ObjectKey, PortSource, RemovedNode, Task, TaskNaming, TaskPort, TaskStatus, User, UserRole,
+    ObjectKey, PortSource, ReleaseStep, RemovedNode, StackRelease, StepGoal, Task, TaskNaming,
+    TaskPort, TaskStatus, User, UserRole,
 };
 use crate::spec::VipScheduler;
 use crate::task_state::{DesiredState, TASK_STATES};
@@ -206,7 +207,43 @@ fn change() -> impl Strategy<Value = Change> {
         (object(), expect()).prop_map(|(object, expect)| Change::Put { object, expect }),
         (key(), expect()).prop_map(|(key, expect)| Change::Delete { key, expect }),
         (key(), expect()).prop_map(|(key, expect)| Change::Guard { key, expect }),
+        release_update().prop_map(Change::UpdateRelease),
     ]
+}
+
+fn release_update() -> impl Strategy<Value = ReleaseUpdate> {
+    let steps = || {
+        let step = (service_id(), service_spec())
+            .prop_map(|(id, spec)| ReleaseStep::new(StepGoal::Deploy, id, spec));
+        vec((0..100_000_usize, step), 0..2)
+    };
+    (meta(), text(), steps(), steps())
+        .prop_map(|(meta, reason, services, undo)| ReleaseUpdate {
+            service_positions: services.iter().map(|(at, _)| *at).collect(),
+            undo_positions: undo.iter().map(|(at, _)| *at).collect(),
+            release: StackRelease {
+                meta,
+                reason,
+                services: services.into_iter().map(|(_, step)| step).collect(),
+                undo: undo.into_iter().map(|(_, step)| step).collect(),
+                ..crate::fixture::large_release(0, 0)
+            },
+        })
+        .boxed()
+}
+
+pub(super) fn part() -> impl Strategy<Value = CommandPart> {
+    let place = (0..1000_usize, 1..1000_usize);
+    (command_id(), command_id(), at(), place, vec(any::<u8>(), 0..9)).prop_map(
+        |(upload, command, at, (number, left), data)| CommandPart {
+            upload,
+            command,
+            at,
+            number,
+            count: number + left,
+            data: data.into(),
+        },
+    )
 }
 
 fn actor() -> impl Strategy<Value = Actor> {
@@ -267,12 +304,8 @@ pub(super) fn snapshot() -> impl Strategy<Value = StoreSnapshot> {
     );
     let all =
         (any::<u64>(), vec(object(), 0..4), recent, vec(removed, 0..4), vec(audit_record(), 0..4));
-    all.prop_map(|(revision, objects, recent, removed, audit)| StoreSnapshot {
-        revision,
-        objects,
-        recent,
-        removed,
-        audit,
+    (all, vec(part(), 0..3)).prop_map(|((revision, objects, recent, removed, audit), parts)| {
+        StoreSnapshot { revision, objects, recent, removed, audit, parts }
     })
 }
 

@@ -1,11 +1,11 @@
 //! Encodes several commands into one Raft log entry (batching).
 //!
-//! An entry is either one encoded command, or a marker followed by a batch. The marker starts with
+//! An entry is one encoded command or part, or a marker followed by a batch. The marker starts with
 //! a zero byte, which no protobuf message does, since 0 is not a valid field number. So entries
 //! from releases without batches remain readable.
 
-use crate::convert::ConvertError;
 use crate::convert::command::message;
+use crate::convert::{ConvertError, command_part};
 use crate::wire;
 use prost::Message;
 
@@ -30,9 +30,9 @@ pub fn encode_entry(mut commands: Vec<Vec<u8>>) -> Vec<u8> {
 pub fn decode_entry(entry: &[u8]) -> Result<(Vec<Vec<u8>>, bool), ConvertError> {
     match entry {
         [0, 1, batch @ ..] => Ok((message::<wire::CommandBatch>(batch)?.commands, true)),
-        [0, layout, ..] => Err(ConvertError::new(format!(
-            "has unknown layout {layout}: it was written by a newer version"
-        ))),
+        [0, layout, ..] if !entry.starts_with(&command_part::MARK) => Err(ConvertError::new(
+            format!("has unknown layout {layout}: it was written by a newer version"),
+        )),
         command => Ok((vec![command.to_vec()], false)),
     }
     .map_err(|error| error.within("entry"))
@@ -87,8 +87,8 @@ mod tests {
 
     #[test]
     fn a_newer_layout_is_rejected_with_its_number() {
-        let error = decode_entry(&[0, 2, 1]).unwrap_err().to_string();
-        assert!(error.contains("layout 2"), "{error}");
+        let error = decode_entry(&[0, 3, 1]).unwrap_err().to_string();
+        assert!(error.contains("layout 3"), "{error}");
     }
 
     proptest! {

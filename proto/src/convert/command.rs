@@ -1,9 +1,11 @@
 //! Converts commands of the Raft log and their results.
 
-use crate::command::{Change, Command, CommandResult, Conflict, ConflictKind, Precondition};
+use crate::command::{
+    Change, Command, CommandResult, Conflict, ConflictKind, Precondition, ReleaseUpdate,
+};
 use crate::convert::log_codec::write_changes;
 use crate::convert::raw_fields::write_fields;
-use crate::convert::{ConvertError, field, object, try_from_wire};
+use crate::convert::{ConvertError, field, object, stack_release, try_from_wire};
 use crate::object::ObjectKey;
 use crate::time::Timestamp;
 use crate::wire;
@@ -90,6 +92,7 @@ impl From<&Change> for wire::Change {
                     key: Some(key.into()),
                     expect: Some(expect.into()),
                 }),
+                Change::UpdateRelease(update) => ChangeKind::UpdateRelease(wire_update(update)),
             }),
         }
     }
@@ -104,7 +107,34 @@ pub(super) fn read_change(wire: wire::Change) -> Result<Change, ConvertError> {
         ChangeKind::Guard(guard) => condition(guard.key, guard.expect)
             .map(|(key, expect)| Change::Guard { key, expect })
             .map_err(|e| e.within("guard")),
+        ChangeKind::UpdateRelease(update) => {
+            read_update(update).map(Change::UpdateRelease).map_err(|e| e.within("update_release"))
+        }
     }
+}
+
+fn wire_update(update: &ReleaseUpdate) -> wire::ReleaseUpdate {
+    let positions = |all: &[usize]| Vec::from_iter(all.iter().copied().map(field::wire_position));
+    wire::ReleaseUpdate {
+        release: Some((&update.release).into()),
+        service_positions: positions(&update.service_positions),
+        undo_positions: positions(&update.undo_positions),
+    }
+}
+
+fn read_update(wire: wire::ReleaseUpdate) -> Result<ReleaseUpdate, ConvertError> {
+    let release = field::required("release", wire.release)?;
+    let release = stack_release::read(release).map_err(|e| e.within("release"))?;
+    if wire.service_positions.len() != release.services.len()
+        || wire.undo_positions.len() != release.undo.len()
+    {
+        return Err(ConvertError::new("must have one position for each step"));
+    }
+    Ok(ReleaseUpdate {
+        release,
+        service_positions: wire.service_positions.into_iter().map(field::position).collect(),
+        undo_positions: wire.undo_positions.into_iter().map(field::position).collect(),
+    })
 }
 
 fn read_put(wire: wire::Put) -> Result<Change, ConvertError> {

@@ -180,6 +180,16 @@ pub(super) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
+/// Converts a position in a list, or its length (saturating).
+pub(super) fn wire_position(position: usize) -> u32 {
+    u32::try_from(position).unwrap_or(u32::MAX)
+}
+
+/// Reads one.
+pub(super) fn position(wire: u32) -> usize {
+    usize::try_from(wire).unwrap_or(usize::MAX)
+}
+
 /// Reads pairs of network and address; a network may occur once.
 pub(super) fn addresses(
     field: &str,

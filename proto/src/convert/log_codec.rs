@@ -42,7 +42,7 @@ pub(super) fn write_changes(out: &mut Vec<u8>, changes: &[Change]) {
                 let expect = wire::Expect::from(expect);
                 write_nested(out, number::PUT_EXPECT, |out| write_fields(out, &expect));
             }),
-            Change::Delete { .. } | Change::Guard { .. } => {
+            Change::Delete { .. } | Change::Guard { .. } | Change::UpdateRelease(_) => {
                 write_fields(out, &wire::Change::from(change));
             }
         });

@@ -15,7 +15,10 @@ fn task_specs(command: &Command) -> Vec<Shared<TaskSpec>> {
     let spec = |change: &Change| match change {
         Change::Put { object: Object::Service(service), .. } => service.spec.task.clone(),
         Change::Put { object: Object::Task(task), .. } => task.spec.clone(),
-        Change::Put { .. } | Change::Delete { .. } | Change::Guard { .. } => unreachable!(),
+        Change::Put { .. }
+        | Change::Delete { .. }
+        | Change::Guard { .. }
+        | Change::UpdateRelease(_) => unreachable!(),
     };
     command.changes.iter().map(spec).collect()
 }

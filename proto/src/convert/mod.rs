@@ -18,6 +18,7 @@ mod certificate;
 mod certificate_settings;
 mod cluster;
 mod command;
+mod command_part;
 mod connectivity;
 mod container;
 pub mod data;

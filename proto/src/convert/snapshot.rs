@@ -4,7 +4,7 @@ use crate::command::{AppliedCommand, StoreSnapshot};
 use crate::convert::log_codec::write_objects;
 use crate::convert::node::read_number;
 use crate::convert::raw_fields::write_fields;
-use crate::convert::{ConvertError, command, field, object, try_from_wire};
+use crate::convert::{ConvertError, command, command_part, field, object, try_from_wire};
 use crate::object::RemovedNode;
 use crate::time::Timestamp;
 use crate::wire;
@@ -47,6 +47,7 @@ fn after_objects(snapshot: &StoreSnapshot) -> wire::StoreSnapshot {
         recent: snapshot.recent.iter().map(Into::into).collect(),
         removed: snapshot.removed.iter().map(Into::into).collect(),
         audit: snapshot.audit.iter().map(Into::into).collect(),
+        parts: snapshot.parts.iter().map(Into::into).collect(),
         ..Default::default()
     }
 }
@@ -58,6 +59,7 @@ fn read(wire: wire::StoreSnapshot) -> Result<StoreSnapshot, ConvertError> {
         recent: field::list("recent", wire.recent, read_applied)?,
         removed: field::list("removed", wire.removed, read_removed)?,
         audit: wire.audit.into_iter().map(Into::into).collect(),
+        parts: field::list("parts", wire.parts, command_part::read)?,
     })
 }
 

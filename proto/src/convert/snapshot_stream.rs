@@ -5,14 +5,14 @@
 //! concatenated encodings of a snapshot's parts are a valid encoding of the whole, and a reader may
 //! stop after any field.
 
-use crate::command::StoreSnapshot;
+use crate::command::{MAX_COMMAND_BYTES, StoreSnapshot};
 use crate::convert::{ConvertError, Decoder};
 use std::io;
 use std::io::Read;
 
-/// Maximum length of a field, in bytes. Objects are far smaller, and a corrupt length must not
-/// exhaust the memory.
-const MAX_FIELD: u64 = 64 << 20;
+/// Maximum length of a field, in bytes. Objects are smaller, and a corrupt length must not exhaust
+/// the memory.
+const MAX_FIELD: u64 = MAX_COMMAND_BYTES as u64;
 
 /// Error of decoding a snapshot stream.
 #[derive(Debug, thiserror::Error)]
@@ -111,6 +111,7 @@ mod tests {
             recent: (1..5).map(recent).collect(),
             removed: Vec::new(),
             audit: Vec::new(),
+            parts: Vec::new(),
         }
     }
 

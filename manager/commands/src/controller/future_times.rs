@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 use std::time::Duration;
-use weft_core::store::{State, status_update};
+use weft_core::store::{State, release_update, status_update};
 use weft_proto::command::Change;
 use weft_proto::object::{ObjectKey, Service, StackRelease, Task};
 use weft_proto::task_state::DesiredState;
@@ -18,12 +18,12 @@ fn is_future(at: Timestamp, now: Timestamp) -> bool {
 }
 
 /// Restarts the monitoring and the deadlines of an open release.
-pub(super) fn of_release(release: &StackRelease, now: Timestamp) -> Option<Change> {
+pub(super) fn of_release(state: &State, release: &StackRelease, now: Timestamp) -> Option<Change> {
     let mut times = release.steps().iter().map(|step| step.since).chain([release.meta.updated_at]);
     times.any(|at| is_future(at, now)).then(|| {
         let mut release = release.clone();
         release.steps_mut().update_all(|step| step.since = step.since.min(now));
-        Change::update(release)
+        release_update(state, release)
     })
 }
 

@@ -43,13 +43,9 @@ impl Controller for Tasks {
         // Otherwise each step of an update would wait for a full resync.
         let mut sets = changed.iter().flatten();
         if changed.is_none() || sets.any(|set| future_times::concerns(state, &set.changed, now)) {
-            let key = |change: &Change| match change {
-                Change::Put { object, .. } => object.key(),
-                Change::Delete { key, .. } | Change::Guard { key, .. } => *key,
-            };
-            let planned: BTreeSet<_> = plan.changes.iter().map(key).collect();
+            let planned: BTreeSet<_> = plan.changes.iter().map(Change::key).collect();
             let restarted = future_times::of_services(state, now).into_iter();
-            plan.changes.extend(restarted.filter(|change| !planned.contains(&key(change))));
+            plan.changes.extend(restarted.filter(|change| !planned.contains(&change.key())));
         }
         let deadline =
             plan.wake_at.map_or(RESYNC, |at| at.since(now).clamp(Duration::from_millis(1), RESYNC));

@@ -5,7 +5,7 @@ use crate::recovery::warnings::warnings;
 use std::net::{IpAddr, SocketAddr};
 use weft_core::allocator::{AllocateError, choose_node_number};
 use weft_core::network::nat;
-use weft_core::store::{State, apply};
+use weft_core::store::{State, apply, release_update};
 use weft_core::volumes;
 use weft_proto::audit::Actor;
 use weft_proto::command::{Change, Command, Conflict, StoreSnapshot};
@@ -186,12 +186,13 @@ fn take_over_without(
 
 /// Pauses the open releases: the state may be old, and their next steps long outdated.
 pub(super) fn pause_releases(state: &State) -> impl Iterator<Item = Change> {
-    state.releases().filter(|release| !release.state.has_ended()).map(|release| {
-        Change::update(StackRelease {
+    state.releases().filter(|release| !release.state.has_ended()).map(move |release| {
+        let paused = StackRelease {
             closing: Some(ReleaseState::Paused),
             reason: "the cluster was recovered while it ran".to_owned(),
             ..StackRelease::clone(release)
-        })
+        };
+        release_update(state, paused)
     })
 }
 

@@ -45,7 +45,10 @@ pub fn with_labels(
     object.spec.labels.clone_from(labels);
     let written = done.changes.iter_mut().find_map(|change| match change {
         Change::Put { object: Object::SecretOrConfig(written), .. } => Some(written),
-        Change::Put { .. } | Change::Delete { .. } | Change::Guard { .. } => None,
+        Change::Put { .. }
+        | Change::Delete { .. }
+        | Change::Guard { .. }
+        | Change::UpdateRelease(_) => None,
     });
     match written {
         Some(written) => written.spec.labels.clone_from(labels),

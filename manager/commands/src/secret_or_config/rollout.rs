@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use weft_core::caller::Scope;
 use weft_core::secret_or_config::{set_versions, users, version_of};
-use weft_core::store::State;
+use weft_core::store::{State, release_update};
 use weft_core::transaction::{BYTES, chunks};
 use weft_core::{admission, orchestrator};
 use weft_proto::command::Change;
@@ -117,7 +117,7 @@ impl Rollout<'_> {
     }
 
     /// Returns the transactions that write these services and the open releases. What does not fit
-    /// into `limit` bytes beside its release is left for the next call.
+    /// into `limit` bytes with its steps is left for the next call.
     pub(super) fn transactions(&self, services: Vec<Service>, limit: usize) -> Vec<Vec<Change>> {
         let mut services: BTreeMap<ServiceId, Service> =
             services.into_iter().map(|service| (service.id, service)).collect();
@@ -137,8 +137,9 @@ impl Rollout<'_> {
         services: &mut BTreeMap<ServiceId, Service>,
         limit: usize,
     ) -> Option<Vec<Change>> {
-        let size = |change: &Change| encode_changes(std::slice::from_ref(change)).len();
-        let mut room = limit.saturating_sub(size(&Change::update(old.clone())));
+        // The specs of a service are written again in its step, and in that of the rollback.
+        let size = |change: &Change| 3 * encode_changes(std::slice::from_ref(change)).len();
+        let mut room = limit;
         let mut changes = Vec::new();
         let mut later: BTreeSet<&Name> = BTreeSet::new();
         for step in old.steps().iter().chain(&old.services).filter(|_| old.started) {
@@ -161,7 +162,7 @@ impl Rollout<'_> {
         if release == *old && changes.is_empty() {
             return None;
         }
-        changes.push(Change::update(release));
+        changes.push(release_update(self.state, release));
         Some(changes)
     }
 

@@ -22,7 +22,10 @@ fn attached(n: u8) -> Service {
 fn put(change: &Change) -> &Task {
     match change {
         Change::Put { object: Object::Task(task), .. } => task,
-        other @ (Change::Put { .. } | Change::Delete { .. } | Change::Guard { .. }) => {
+        other @ (Change::Put { .. }
+        | Change::Delete { .. }
+        | Change::Guard { .. }
+        | Change::UpdateRelease(_)) => {
             panic!("{other:?}")
         }
     }

@@ -73,7 +73,10 @@ impl Planner {
                 Change::Put { object: Object::Service(service), .. } => {
                     _ = services.insert(service.id)
                 }
-                Change::Put { .. } | Change::Delete { .. } | Change::Guard { .. } => {}
+                Change::Put { .. }
+                | Change::Delete { .. }
+                | Change::Guard { .. }
+                | Change::UpdateRelease(_) => {}
             }
         }
         let complete = self.allocator.plan_services(&services);

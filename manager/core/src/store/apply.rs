@@ -87,7 +87,7 @@ impl State {
         for mut change in changes {
             date_new_epoch(&mut change, last);
             let old = match &change {
-                Change::Put { object, .. } => self.item(object.key()),
+                Change::Put { .. } | Change::UpdateRelease(_) => self.item(change.key()),
                 Change::Delete { .. } | Change::Guard { .. } => None,
             };
             match old {
@@ -113,6 +113,7 @@ impl State {
         if let Some(actor) = actor {
             self.record_audit(revision, at, actor);
         }
+        self.drop_abandoned_parts(at);
         let result = Ok(revision);
         self.remember(AppliedCommand { id, at, result });
         (Ok(revision), steps, updated)
@@ -168,6 +169,21 @@ fn apply_change(
                 state.add_tombstone(id, at);
             }
             Ok(state.delete(key).map(Step::Deleted))
+        }
+        Change::UpdateRelease(update) => {
+            let (id, read) = (update.release.id, update.release.meta.version);
+            let key = ObjectKey::Release(id);
+            // If this transaction has written it already, that change has checked the version.
+            if state.version(key) != Some(revision) {
+                check(state, key, Precondition::Version(read))?;
+            }
+            let Some(release) = state.stack_release(id).and_then(|old| update.applied_to(old))
+            else {
+                let message = format!("{key} does not have the steps that were changed");
+                return Err(Conflict { kind: ConflictKind::Invalid, message });
+            };
+            let put = Change::Put { object: release.into(), expect: Precondition::Any };
+            apply_change(state, revision, at, put)
         }
         Change::Put { object, expect } => {
             let key = object.key();

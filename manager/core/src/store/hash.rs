@@ -11,8 +11,9 @@ const LAYOUT: &[u8] = b"weft state 3";
 
 impl State {
     /// Returns the SHA-256 of everything that is replicated: all objects by kind and ID, the
-    /// recently applied commands, the tombstones, and the audit log, oldest first. Replicas at the
-    /// same revision have the same hash. Walks the whole state: not for the path of a request.
+    /// recently applied commands, the tombstones, the audit log and the parts of incomplete
+    /// commands, oldest first. Replicas at the same revision have the same hash. Walks the whole
+    /// state: not for the path of a request.
     pub fn hash(&self) -> [u8; 32] {
         let mut hash = Context::new(&SHA256);
         hash.update(LAYOUT);
@@ -32,6 +33,9 @@ impl State {
         record(&mut hash, &wire::RemovedNode::default());
         for one in self.audit() {
             record(&mut hash, &wire::AuditRecord::from(&**one));
+        }
+        for part in self.parts.iter() {
+            record(&mut hash, &wire::CommandPart::from(part));
         }
         let digest = hash.finish();
         let mut bytes = [0; 32];

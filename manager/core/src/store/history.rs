@@ -77,6 +77,7 @@ impl History {
         before: Vec<Item>,
         bytes: usize,
     ) {
+        let bytes = bytes + steps.iter().map(pointer_bytes).sum::<usize>();
         let versions = steps.len().max(bytes / VERSION_BYTES);
         self.versions += versions;
         let changed = steps.iter().map(Step::key).collect();
@@ -128,6 +129,12 @@ impl History {
     }
 }
 
+/// Returns the memory that a version of a release takes for its steps, even if it shares all of them.
+fn pointer_bytes(step: &Step) -> usize {
+    let Item::Release(release) = step.item() else { return 0 };
+    (release.services.len() + release.undo.len()) * size_of::<usize>()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -140,5 +147,16 @@ mod tests {
         }
         assert_eq!(history.sets(84).unwrap().len(), 16);
         assert_eq!(history.sets(83), Err(Lagged(83)));
+    }
+
+    #[test]
+    fn fewer_versions_of_a_release_are_kept_if_it_has_many_steps() {
+        let release = Item::Release(Arc::new(crate::fixture::large_release(2048, 0)));
+        let mut history = History::default();
+        for revision in 1..=2000 {
+            let steps = vec![Step::Put(release.clone())];
+            history.push(revision, Timestamp::default(), steps, Vec::new(), 0);
+        }
+        assert_eq!(history.kept.len(), 1024);
     }
 }

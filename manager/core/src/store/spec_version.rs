@@ -10,7 +10,10 @@ pub fn keep_spec_version(change: &mut Change) {
     let (mark, version) = match change {
         Change::Put { object: Object::Service(it), .. } => (&mut it.spec_version, it.meta.version),
         Change::Put { object: Object::Node(it), .. } => (&mut it.spec_version, it.meta.version),
-        Change::Put { .. } | Change::Delete { .. } | Change::Guard { .. } => return,
+        Change::Put { .. }
+        | Change::Delete { .. }
+        | Change::Guard { .. }
+        | Change::UpdateRelease(_) => return,
     };
     if mark.is_none() && version != 0 {
         *mark = Some(version);

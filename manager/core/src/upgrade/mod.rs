@@ -21,6 +21,7 @@ pub fn check_changes(state: &State, changes: &[Change]) -> Result<(), NotFinaliz
     }
     let field = changes.iter().find_map(|change| match change {
         Change::Put { object, .. } => window::new_field(object),
+        Change::UpdateRelease(_) => Some("single steps of a release"),
         Change::Delete { .. } | Change::Guard { .. } => None,
     });
     field.map_or(Ok(()), |field| Err(NotFinalized { action: format!("store {field}") }))

@@ -29,7 +29,10 @@ pub(super) fn harness_with_ca() -> Harness {
         Change::Put { object, .. } if object.key() == ObjectKey::Cluster => {
             Change::Put { object, expect: Precondition::Any }
         }
-        other @ (Change::Put { .. } | Change::Delete { .. } | Change::Guard { .. }) => other,
+        other @ (Change::Put { .. }
+        | Change::Delete { .. }
+        | Change::Guard { .. }
+        | Change::UpdateRelease(_)) => other,
     });
     harness.fake.write(changes.collect());
     harness

@@ -7,15 +7,12 @@ use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use weft_core::store::{State, View};
+use weft_core::store::{State, View, max_transaction_bytes};
 use weft_proto::CommandId;
 use weft_proto::command::{Change, Command};
 use weft_proto::convert::encode_changes;
 use weft_proto::object::Object;
 use weft_proto::time::Timestamp;
-
-/// Size limit of a log entry.
-const LIMIT: usize = 1 << 20;
 
 type Rival = Box<dyn FnOnce(&State) -> Vec<Change> + Send>;
 
@@ -120,7 +117,7 @@ impl FakeProposer {
             self.write(rival(&self.view()));
         }
         let size = encode_changes(changes).len();
-        if size > LIMIT {
+        if size > max_transaction_bytes(&self.view(), changes) {
             return Err(ProposeError::TooLarge(format!("{size} bytes")));
         }
         Ok(())

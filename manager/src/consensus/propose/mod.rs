@@ -40,7 +40,7 @@ pub enum ProposeError {
          manager"
     )]
     Behind,
-    /// The transaction exceeds the size limit of a log entry.
+    /// The transaction exceeds [`weft_core::store::max_transaction_bytes`].
     #[error("the request is too large for the log: {0}")]
     TooLarge(String),
     /// This manager is shutting down.

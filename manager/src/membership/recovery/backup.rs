@@ -10,6 +10,7 @@ pub fn create_backup(state: &State, taken_at: Timestamp, release: &str) -> Optio
     let mut snapshot = state.to_snapshot();
     // Only needed for retries of commands in flight, which a restored cluster never sees.
     snapshot.recent = Vec::new();
+    snapshot.parts = Vec::new();
     grants::leave_out_of_backup(state, &mut snapshot.objects);
     Some(Backup { cluster: state.cluster()?.id, taken_at, release: release.to_owned(), snapshot })
 }

@@ -57,7 +57,10 @@ pub(crate) fn founding() -> anyhow::Result<Founding> {
     let cluster = founding.credentials.identity().cluster;
     let manager = founding.changes.iter().find_map(|change| match change {
         Change::Put { object: Object::Node(node), .. } => Some(node.clone()),
-        Change::Put { .. } | Change::Delete { .. } | Change::Guard { .. } => None,
+        Change::Put { .. }
+        | Change::Delete { .. }
+        | Change::Guard { .. }
+        | Change::UpdateRelease(_) => None,
     });
     let manager = manager.context("the initial state has no node")?;
     Ok(Founding { cluster, changes: founding.changes, manager })

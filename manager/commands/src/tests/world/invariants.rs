@@ -3,20 +3,18 @@
 use super::World;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use weft_core::store::State;
+use weft_core::store::{State, max_transaction_bytes};
 use weft_proto::command::Change;
 use weft_proto::convert::encode_changes;
 use weft_proto::object::{NodeState, StackRelease, StoredFiles, Task};
 use weft_proto::task_state::TaskState;
 use weft_proto::{TaskId, wire};
 
-/// Maximum size of an entry of the Raft log, in bytes.
-const MAX_ENTRY: usize = 1 << 20;
-
 /// Checks changes that must be committed together.
-pub(super) fn check_size(changes: &[Change]) {
+pub(super) fn check_size(state: &State, changes: &[Change]) {
     let size = encode_changes(changes).len();
-    assert!(size <= MAX_ENTRY, "a transaction of {size} bytes does not fit into the log");
+    let limit = max_transaction_bytes(state, changes);
+    assert!(size <= limit, "a transaction of {size} bytes does not fit into the log");
 }
 
 pub(super) fn check(world: &mut World, before: &State) {

@@ -91,7 +91,7 @@ impl World {
         }
         self.write(round.changes);
         for transaction in round.transactions {
-            super::invariants::check_size(&transaction.changes);
+            super::invariants::check_size(&self.view(), &transaction.changes);
             // An earlier one may have changed what it has read. The next round decides again.
             drop(self.try_write(transaction.changes));
         }

@@ -104,7 +104,7 @@ impl World {
     ) -> Result<T, ApiError> {
         let Decision { changes, outcome } = decision?;
         weft_core::upgrade::check_changes(&self.view(), &changes)?;
-        invariants::check_size(&changes);
+        invariants::check_size(&self.view(), &changes);
         self.write(changes);
         Ok(outcome)
     }

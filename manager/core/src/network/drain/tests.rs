@@ -70,7 +70,10 @@ impl World {
             {
                 task.id
             }
-            other @ (Change::Put { .. } | Change::Delete { .. } | Change::Guard { .. }) => {
+            other @ (Change::Put { .. }
+            | Change::Delete { .. }
+            | Change::Guard { .. }
+            | Change::UpdateRelease(_)) => {
                 panic!("{other:?}")
             }
         });

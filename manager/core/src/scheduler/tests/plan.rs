@@ -14,7 +14,10 @@ fn placed(objects: Vec<Object>) -> Vec<Task> {
         .into_iter()
         .map(|change| match change {
             Change::Put { object: Object::Task(task), .. } => task,
-            other @ (Change::Put { .. } | Change::Delete { .. } | Change::Guard { .. }) => {
+            other @ (Change::Put { .. }
+            | Change::Delete { .. }
+            | Change::Guard { .. }
+            | Change::UpdateRelease(_)) => {
                 panic!("{other:?}")
             }
         })

@@ -228,7 +228,7 @@ proptest! {
             let nodes_of = |changes: &[Change]| -> BTreeSet<_> {
                 let tasks = changes.iter().filter_map(|change| match change {
                     Change::Put { object: Object::Task(task), .. } => Some((task.id, task.node?)),
-                    Change::Put { .. } | Change::Delete { .. } | Change::Guard { .. } => None,
+                    Change::Put { .. } | Change::Delete { .. } | Change::Guard { .. } | Change::UpdateRelease(_) => None,
                 });
                 tasks.collect()
             };

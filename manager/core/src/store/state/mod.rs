@@ -36,7 +36,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 use weft_proto::addr::Vni;
 use weft_proto::audit::AuditRecord;
-use weft_proto::command::{AppliedCommand, CommandResult};
+use weft_proto::command::{AppliedCommand, CommandPart, CommandResult};
 use weft_proto::object::{
     BackupRepository, BackupTarget, Cluster, DataPorts, IssuedToken, KeyRing, Network, Node,
     Object, ObjectKey, RemovedNode, SecretOrConfig, Service, StackRelease, StoredImage, Task, User,
@@ -90,6 +90,8 @@ pub struct State {
     removed_order: QueueSync<NodeId>,
     quarantined: RedBlackTreeMapSync<(NetworkId, IpAddr), NodeId>,
     pub(super) audit: QueueSync<Arc<AuditRecord>>,
+    /// Parts of the commands that are not complete yet, oldest first.
+    pub(super) parts: Arc<Vec<CommandPart>>,
 }
 
 impl State {

@@ -5,6 +5,7 @@ use crate::store::item::Item;
 use crate::store::unique_claims::claims_of;
 use std::io;
 use std::io::Write;
+use std::sync::Arc;
 use weft_proto::audit::AuditRecord;
 use weft_proto::command::StoreSnapshot;
 use weft_proto::object::{Object, RemovedNode};
@@ -20,6 +21,7 @@ impl State {
             recent,
             removed: self.tombstones().map(|node| RemovedNode::clone(node)).collect(),
             audit: self.audit().map(|one| AuditRecord::clone(one)).collect(),
+            parts: self.parts.to_vec(),
         }
     }
 
@@ -52,6 +54,9 @@ impl State {
                 ..StoreSnapshot::default()
             })?;
         }
+        for part in self.parts.iter() {
+            piece(StoreSnapshot { parts: vec![part.clone()], ..StoreSnapshot::default() })?;
+        }
         Ok(())
     }
 
@@ -79,6 +84,9 @@ impl State {
         }
         for record in piece.audit {
             self.restore_audit(record);
+        }
+        for part in piece.parts {
+            Arc::make_mut(&mut self.parts).push(part);
         }
     }
 }

@@ -205,7 +205,10 @@ impl World {
             Change::Put { object: Object::Task(task), .. } => {
                 self.state.task(task.id).is_none() || task.status.state.is_terminal()
             }
-            Change::Put { .. } | Change::Delete { .. } | Change::Guard { .. } => true,
+            Change::Put { .. }
+            | Change::Delete { .. }
+            | Change::Guard { .. }
+            | Change::UpdateRelease(_) => true,
         };
         if fits {
             self.write(vec![change]);
