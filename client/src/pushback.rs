@@ -16,7 +16,7 @@ use tonic::transport::{Channel, Error};
 use tower::{Service, ServiceExt};
 use weft_proto::reason::pushback;
 
-/// Size up to which a request is kept for another attempt: the largest message that managers accept.
+/// Size up to which a request is kept for another attempt: the largest that managers accept, releases aside.
 const MAX_KEPT: usize = 4 << 20;
 
 /// A channel that repeats refused calls.

@@ -10,14 +10,15 @@ const LARGE_TASK_COUNT: usize = 1_000;
 /// Runs a computation over the whole state. If the state is large, the runtime moves this thread's
 /// other work, especially heartbeats, to another thread in the meantime.
 pub(super) fn block_in_place_if_large<T>(state: &State, make: impl FnOnce() -> T) -> T {
+    block_in_place_if(state.count_tasks() + state.count_nodes() > LARGE_TASK_COUNT, make)
+}
+
+/// The same for any computation that `is_long`.
+pub(super) fn block_in_place_if<T>(is_long: bool, make: impl FnOnce() -> T) -> T {
     // A single-threaded runtime has no other thread to move it to.
     let flavor = Handle::try_current().map(|runtime| runtime.runtime_flavor());
     let others = matches!(flavor, Ok(RuntimeFlavor::MultiThread));
-    if others && state.count_tasks() + state.count_nodes() > LARGE_TASK_COUNT {
-        block_in_place(make)
-    } else {
-        make()
-    }
+    if others && is_long { block_in_place(make) } else { make() }
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! Handles the RPCs about the releases of a stack.
 
+use crate::api::blocking::block_in_place_if;
 use crate::api::control_service::{ControlService, RpcResult};
 use crate::consensus::propose::retry::{Committed, Idempotent};
 use crate::request_context;
@@ -15,8 +16,12 @@ use weft_commands::release::{commands, listing, members, rollback};
 use weft_core::caller::Scope;
 use weft_core::store::State;
 use weft_proto::object::ReleaseStep;
-use weft_proto::wire;
+use weft_proto::protocol::NotFinalized;
 use weft_proto::wire::update_release_request::Action;
+use weft_proto::{window, wire};
+
+/// Deciding on a release with more services than this would hold up the other calls of its thread.
+const MANY_SERVICES: usize = 50;
 
 impl ControlService {
     pub(super) fn observed(&self) -> Observed {
@@ -50,7 +55,9 @@ pub(super) async fn submit(
         logins.push(login);
     }
     let decide = |state: &State| {
-        let decision = new.deploy(state, &request, &logins, &api.observed(), &|| api.bits())?;
+        let decision = block_in_place_if(request.services.len() > MANY_SERVICES, || {
+            new.deploy(state, &request, &logins, &api.observed(), &|| api.bits())
+        })?;
         if decision.outcome.is_new {
             let number = decision.outcome.number;
             request_context::set_summary(format!("deployed release {number} of stack {stack}"));
@@ -62,14 +69,22 @@ pub(super) async fn submit(
         Ok(Idempotent::Duplicate(view)) => {
             (submitted_by(&view, stack, &request.request_id).map_or(0, |it| it.number), Vec::new())
         }
-        Err(error) if matches!(error.downcast_ref(), Some(ReleaseError::TooLarge(_))) => {
-            return Ok(wire::SubmitReleaseResponse { too_large: true, ..Default::default() });
+        Err(error) if needs_upgrade(api, &error) => {
+            let action = format!("store a release as large as that of stack {stack}");
+            return window::large_release(&request)
+                .ok_or_else(|| ApiError::from(NotFinalized { action }).into());
         }
         Err(error) => return Err(error.into()),
     };
     warnings.extend(more);
     warnings.dedup();
     Ok(wire::SubmitReleaseResponse { number, too_large: false, warnings })
+}
+
+/// Checks whether a release is refused for a size that the previous release of Weft cannot store.
+fn needs_upgrade(api: &ControlService, error: &ApiError) -> bool {
+    matches!(error.downcast_ref(), Some(ReleaseError::TooLarge(_)))
+        && !api.proposer.local_view().is_finalized()
 }
 
 pub(super) async fn roll_back(

@@ -1,6 +1,6 @@
 //! Offers the control service to the other listeners of the daemon.
 
-use crate::api::{ControlService, FlowControl};
+use crate::api::{FlowControl, SizeLimited};
 use crate::metrics::Counted;
 use futures::future::BoxFuture;
 use std::convert::Infallible;
@@ -8,11 +8,11 @@ use std::task::{Context, Poll};
 use tonic::body::Body;
 use tonic::server::NamedService;
 use tower::Service;
-use weft_proto::wire::control_server::{ControlServer, SERVICE_NAME};
+use weft_proto::wire::control_server::SERVICE_NAME;
 
 /// The gRPC service `weft.v1.Control` of a manager. It checks no permissions: its listener must.
 #[derive(Clone, Debug)]
-pub struct ControlEndpoint(pub(super) Counted<FlowControl<ControlServer<ControlService>>>);
+pub struct ControlEndpoint(pub(super) Counted<FlowControl<SizeLimited>>);
 
 impl NamedService for ControlEndpoint {
     const NAME: &'static str = SERVICE_NAME;

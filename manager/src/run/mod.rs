@@ -34,7 +34,7 @@ pub use weft_raft::KeyFileError;
 
 use crate::acme::http_client::AuthorityClients;
 use crate::agents::sessions::SessionRegistry;
-use crate::api::FlowControl;
+use crate::api::{FlowControl, SizeLimited};
 use crate::auth::authz::{Authorize, AuthorizeLayer};
 use crate::blobs::Upstream;
 use crate::ca::{CertifyError, certify, certify_host};
@@ -73,7 +73,6 @@ use weft_proto::defaults::CONTROL_PORT;
 use weft_proto::metrics::{Counter, Registry};
 use weft_proto::object::Node;
 use weft_proto::time::Clock;
-use weft_proto::wire::control_server::ControlServer;
 use weft_proto::{ClusterId, NodeId};
 use weft_raft::{Dialer, Member, RaftId, RaftNode};
 
@@ -231,7 +230,7 @@ impl Manager {
             judge: loops.judge.clone(),
             clock: config.clock.clone(),
         };
-        let control = FlowControl::new(ControlServer::from_arc(control), store.clone());
+        let control = FlowControl::new(SizeLimited::new(control), store.clone());
         let services = services.add_service(control.clone());
         let authorize = AuthorizeLayer::tls(store.clone()).with_protocols(protocols);
         let sessions = ConsoleSessions { store: store.clone(), clock: config.clock };

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::Instant;
 
-/// Maximum size of all waiting requests of a caller, in bytes: eight of the largest.
+/// Maximum size of all waiting requests of a caller, in bytes: eight of the largest, releases aside.
 pub(super) const MAX_WAITING_BYTES: usize = 32 << 20;
 /// Time after which an idle flow starts again with a small window.
 const IDLE: Duration = Duration::from_secs(2);

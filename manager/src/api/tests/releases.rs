@@ -2,14 +2,17 @@
 
 use super::stack_users::as_user;
 use super::{harness, refused, rpc};
+use crate::api::SizeLimited;
 use crate::consensus::propose::Proposer;
 use crate::request_context::{Origin, RequestContext, serve};
+use std::sync::Arc;
 use tonic::Code;
-use weft_core::fixture::{cluster, node, service, stack_user};
-use weft_proto::command::Change;
-use weft_proto::object::Service;
+use weft_core::fixture::{cluster, node, oldest_cluster, service, stack_user};
+use weft_proto::command::{Change, Precondition};
+use weft_proto::object::{ReleaseState, Service};
 use weft_proto::spec::STACK_LABEL;
 use weft_proto::wire;
+use weft_proto::wire::control_client::ControlClient;
 use weft_proto::wire::control_server::Control;
 use weft_proto::wire::update_release_request::Action;
 
@@ -31,16 +34,56 @@ fn release(
     })
 }
 
-#[tokio::test]
-async fn a_stack_that_does_not_fit_into_a_record_is_left_to_the_client() {
-    let harness = harness(vec![node(1).into()]);
-    let large = (1..=4).map(|n| {
-        let mut large = service(n, 1);
+/// Returns a release that is larger than a log entry.
+fn large_release() -> tonic::Request<wire::SubmitReleaseRequest> {
+    release((1..=11).map(|n| {
+        let mut large = service(n, 0);
         large.spec.task.env = vec![format!("A={}", "x".repeat(100_000))];
         large
-    });
-    assert!(harness.control.submit_release(release(large)).await.unwrap().into_inner().too_large);
+    }))
+}
+
+#[tokio::test]
+async fn during_an_upgrade_a_large_stack_is_refused_or_left_to_an_old_client() {
+    let harness = harness(vec![node(1).into()]);
+    let object = oldest_cluster().into();
+    harness.fake.write(vec![Change::Put { object, expect: Precondition::Any }]);
+    assert!(harness.control.submit_release(large_release()).await.unwrap().into_inner().too_large);
+
+    let mut of_new_client = large_release();
+    of_new_client.get_mut().knows_kept_labels = true;
+    let response = harness.control.submit_release(of_new_client).await;
+    refused(response, Code::FailedPrecondition, &["stack shop", "upgrade the nodes"]);
     assert_eq!(harness.fake.view().releases().count(), 0);
+}
+
+#[tokio::test]
+async fn only_a_release_may_be_larger_than_4_mib() {
+    let control = Arc::new(harness(vec![node(1).into()]).control);
+    let mut client = ControlClient::new(SizeLimited::new(control));
+    let message = "x".repeat(5 << 20);
+    let mut large = release([service(1, 0)]);
+    large.get_mut().message.clone_from(&message);
+    assert_eq!(client.submit_release(large).await.unwrap().into_inner().number, 1);
+
+    let back = wire::RollbackStackRequest { message, ..Default::default() };
+    refused(client.rollback_stack(rpc(back)).await, Code::OutOfRange, &["4194304"]);
+}
+
+#[tokio::test]
+async fn a_release_that_is_larger_than_a_log_entry_is_rolled_out() {
+    let dir = tempfile::tempdir().unwrap();
+    let manager = crate::leader::control_loops::tests::lone_manager(dir.path()).await;
+    let founded = vec![Change::create(cluster()), Change::create(node(1))];
+    manager.proposer.propose(founded).await.unwrap();
+    let submitted = manager.control.submit_release(large_release()).await.unwrap().into_inner();
+    assert_eq!((submitted.number, submitted.too_large), (1, false));
+
+    let mut views = manager.loops.store.subscribe();
+    let view = views.wait_for(|view| view.open_releases("shop").is_empty()).await.unwrap().clone();
+    assert_eq!(view.releases_of("shop")[0].state, ReleaseState::Succeeded);
+    assert_eq!(view.services().count(), 11);
+    manager.loops.raft.shutdown().await;
 }
 
 #[tokio::test]
