@@ -90,6 +90,17 @@ pub fn release_listing(cluster: &Cluster) -> wire::ReleaseListing {
     wire::ReleaseListing { defaults, ..wire::ReleaseListing::default() }
 }
 
+/// Maximum size of a release that 0.6.0 can store, in bytes. It shares a log entry of 1 MiB with a service,
+/// which has two specs.
+pub const MAX_RELEASE_BYTES: usize = 700 << 10;
+
+/// Answers a release that exceeds that size before the upgrade is finalized. A client of 0.6.0 then deploys
+/// without one, as it has so far; `None` for a later client, which is refused.
+pub fn large_release(request: &wire::SubmitReleaseRequest) -> Option<wire::SubmitReleaseResponse> {
+    let response = wire::SubmitReleaseResponse { too_large: true, ..Default::default() };
+    (!request.knows_kept_labels).then_some(response)
+}
+
 /// Stores a service with the generation that means what its labels say, since 0.6.0 does not know those:
 /// its leader would rename the hosts, and its client would publish a hidden site. `old` is its spec so far.
 pub fn mirror_labels(service: &mut Service, old: Option<&ServiceSpec>) {

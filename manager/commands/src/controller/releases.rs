@@ -54,7 +54,7 @@ impl Controller for Releases {
         let observed =
             Observed { traffic: seen.traffic(), ..Observed::at(seen.now(), Some(seen.applied())) };
         for release in running() {
-            if let Some(change) = future_times::of_release(release, observed.now) {
+            if let Some(change) = future_times::of_release(state, release, observed.now) {
                 round.transactions.push(vec![change].into());
                 continue;
             }
