@@ -88,10 +88,10 @@ move-in: ## move running applications from Docker Compose to Weft while a client
 	ENGINE=$(ENGINE) $(BINARY) tests/scripts/test-applications.sh $(EXAMPLES)/move_in \
 		--logs $(TARGET_DIR)/move-in $(call option,only,ONLY) $(call option,scenario,SCENARIO)
 
-verdicts: ## deploy good and bad releases of real applications, and check their verdicts [ONLY=names] [WEFT_BINARY=..]
+verdicts: ## deploy good and bad releases of real applications, and check their verdicts [ONLY=names] [WITHOUT=disturbances] [WEFT_BINARY=..]
 	@deploy/install-deps.sh applications
 	$(BUILD_WEFT) --example verdicts
-	$(BINARY) $(EXAMPLES)/verdicts --logs $(TARGET_DIR)/verdicts $(call option,only,ONLY) $(ARGS)
+	$(BINARY) $(EXAMPLES)/verdicts --logs $(TARGET_DIR)/verdicts $(call option,only,ONLY) $(call option,without,WITHOUT) $(ARGS)
 
 stacks: ## check which stack files can be deployed [STACKS=directory] [DEPLOY=1: on a cluster]
 ifdef DEPLOY

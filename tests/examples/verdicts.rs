@@ -3,7 +3,7 @@
 use clap::Parser;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
-use weft_tests::applications::check_verdicts;
+use weft_tests::applications::{Disturbance, check_verdicts};
 use weft_tests::weft_binary;
 
 #[derive(Parser)]
@@ -11,6 +11,9 @@ struct Options {
     /// Parts of the names of releases, which end in -busy or -quiet [default: all]
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
+    /// Disturbances to leave out: node-down, crash-loop, running-job, unattached-task
+    #[arg(long, value_delimiter = ',')]
+    without: Vec<Disturbance>,
     /// How many run at a time
     #[arg(long, default_value = "8")]
     together: NonZeroUsize,
@@ -20,6 +23,8 @@ struct Options {
 }
 
 fn main() -> anyhow::Result<()> {
-    let Options { only, together, logs } = Options::parse();
-    check_verdicts(weft_binary()?, &only, together.get(), &logs)
+    let Options { only, without, together, logs } = Options::parse();
+    let mut disturbances = Disturbance::ALL.to_vec();
+    disturbances.retain(|it| !without.contains(it));
+    check_verdicts(weft_binary()?, &only, &disturbances, together.get(), &logs)
 }

@@ -1,4 +1,5 @@
 # The Compose files that the releases of table.yaml change. Each has a route for $SITE, or publishes $PORT.
+# Jobs call the checker at $CLIENT_HOST:$PORT, which decides when they go on and whether they fail.
 
 django:
   services:
@@ -24,17 +25,17 @@ django:
 
 behind-nginx:
   services:
-    web:
+    web: &upstream
       <<: *web
       deploy: {replicas: 2}
-    nginx:
+    nginx: &proxy
       image: apps.test/nginx:1
       restart: always
       configs: [{source: proxy, target: /etc/nginx/conf.d/default.conf}]
       depends_on: [web]
       deploy:
         labels: {weft.http.host: $SITE, weft.http.port: "80"}
-  configs:
+  configs: &proxied
     <<: *code
     proxy:
       content: "server { listen 80; location / { proxy_pass http://web:8000; } }"
@@ -44,7 +45,7 @@ with-postgres:
     web:
       <<: *web
       depends_on: [db]
-    db:
+    db: &db
       image: apps.test/postgres:1
       restart: always
       environment: {POSTGRES_PASSWORD: example}
@@ -53,7 +54,7 @@ with-postgres:
       healthcheck: {test: pg_isready -h localhost -U postgres, interval: 10s, retries: 9}
   configs:
     <<: *code
-    init:
+    init: &init
       content: CREATE DATABASE app;
     view:
       content: |
@@ -97,4 +98,38 @@ published-renamed:
 published-elsewhere:
   services:
     nginx: {<<: *published, ports: ["$OTHER_PORT:8202"]}
+  configs: *pages
+
+published-behind-nginx:
+  services:
+    web: *upstream
+    nginx: {<<: *proxy, ports: ["$PORT:80"], deploy: {}}
+  configs: *proxied
+
+published-postgres:
+  services:
+    db: {<<: *db, ports: ["$PORT:5432"]}
+  configs: {init: *init}
+  volumes:
+    db: {}
+
+with-job:
+  services:
+    nginx: *static
+    report:
+      image: apps.test/django:1
+      init: true
+      environment: {REMOTE: "http://$CLIENT_HOST:$PORT", RELEASE: "1"}
+      command: [sh, -c, "curl -fsS $$REMOTE/begin/$$RELEASE && curl -fsS $$REMOTE/end/$$RELEASE"]
+      deploy:
+        mode: replicated-job
+        labels: {weft.schedule: "30 4 1 1 *"}
+  configs: *pages
+
+with-migration:
+  services:
+    migrate: {image: "apps.test/django:1", command: "true"}
+    nginx:
+      <<: *static
+      depends_on: {migrate: {condition: service_completed_successfully}}
   configs: *pages

@@ -1,14 +1,22 @@
 # Releases whose verdict is known. A good one must succeed. A bad one must fail, and leave a first page that works.
 #
-#   site       Its Compose file in sites.yaml
-#   before     An override file for both versions
-#   change     The override file of the release
-#   pruned_to  Another Compose file, which the release deploys with --prune
-#   published  Visitors use $PORT, or $OTHER_PORT if that refuses them
-#   node_down  One of the three nodes is switched off before the release
-#   retried    The release is deployed a second time, which must end alike
-#   lossless   No request for the first page may fail
-#   also       A path that visitors ask for once the release has begun
+#   site        Its Compose file in sites.yaml
+#   before      An override file for both versions
+#   change      The override file of the release
+#   pruned_to   Another Compose file, which the release deploys with --prune
+#   published   Visitors use $PORT, or $OTHER_PORT if that refuses them
+#   page        The path of the first page, if it is not /
+#   postgres    Visitors connect to PostgreSQL instead
+#   only_quiet  It is tried only without visitors
+#   node_down   One of the three managers is switched off before the release
+#   job_run     A run of the scheduled job `report` has `failed` before the release, or is `running` throughout. That one
+#               must then go on to its end, and the next run must have the new version
+#   meanwhile   Another command does this to `nginx` during the migration, and that must last: scale, update or remove
+#   retried     The release is deployed a second time, which must end alike
+#   lossless    No request for the first page may fail
+#   also        A path that visitors ask for once the release has begun
+#   says        A text in the output of the release
+#   collects    A text that the service `collector` must print
 
 bad:
   exception:
@@ -119,6 +127,30 @@ bad:
     before: &spread {services: {web: {deploy: {replicas: 3, placement: {max_replicas_per_node: 1}}}}}
     change: *exception
     node_down: true
+  port-answers-500:
+    site: published
+    published: true
+    change: {configs: {site: {content: "server { listen 80; return 500; }"}}}
+  port-proxies-exception:
+    site: published-behind-nginx
+    published: true
+    change: *exception
+    only_quiet: true
+  meanwhile-updated:
+    site: with-migration
+    change: &migration
+      services:
+        migrate: {command: "curl -fsS http://$CLIENT_HOST:$PORT/migrate"}
+        nginx: {environment: {RELEASE: "2"}}
+    meanwhile: update
+    says: another command
+    only_quiet: true
+  meanwhile-rm:
+    site: with-migration
+    change: *migration
+    meanwhile: remove
+    says: removed
+    only_quiet: true
 
 good:
   new-code:
@@ -250,3 +282,88 @@ good:
     before: *spread
     change: *new
     node_down: true
+  port-new-page:
+    site: published
+    published: true
+    change: &new-page {configs: {page: {content: Welcome}}}
+    lossless: true
+  port-not-found:
+    site: published
+    published: true
+    before: {configs: {site: {content: "server { listen 80; root /site; location = / { return 404; } }"}}}
+    change: *new-page
+    page: /index.html
+    only_quiet: true
+  port-redirects:
+    site: published
+    published: true
+    before: {configs: {site: {content: "server { listen 80; root /site; location = / { return 302 /index.html; } }"}}}
+    change: *new-page
+    only_quiet: true
+  port-redirects-to-https:
+    site: published
+    published: true
+    before: {configs: {site: {content: "server { listen 80; root /site; location = / { return 301 https://$$host/; } }"}}}
+    change: *new-page
+    page: /index.html
+    only_quiet: true
+  port-of-postgres:
+    site: published-postgres
+    published: true
+    postgres: true
+    change: {services: {db: *tuned}}
+    only_quiet: true
+  job-has-failed:
+    site: with-job
+    job_run: failed
+    change: *new-page
+    only_quiet: true
+  job-has-failed-and-changes:
+    site: with-job
+    job_run: failed
+    before: {services: {report: {restart: "no"}}}
+    change: &new-job
+      services:
+        report: {environment: {RELEASE: "2"}}
+        nginx: {environment: {RELEASE: "2"}}
+    only_quiet: true
+  job-is-running:
+    site: with-job
+    job_run: running
+    change: *new-job
+    only_quiet: true
+  meanwhile-scaled:
+    site: with-migration
+    change: *migration
+    meanwhile: scale
+    only_quiet: true
+  syslog-to-dependency:
+    site: static
+    change:
+      services:
+        collector:
+          image: apps.test/django:1
+          restart: always
+          init: true
+          ports: ["$PORT:514"]
+          # It listens later than the three attempts of a new service take.
+          command: [sh, -c, "sleep 25; exec python /collector.py"]
+          configs: [{source: collector, target: /collector.py}]
+        worker:
+          image: apps.test/django:1
+          restart: always
+          init: true
+          command: [sh, -c, "echo the worker has started; exec sleep 9999"]
+          depends_on: [collector]
+          logging: {driver: syslog, options: {syslog-address: "tcp://127.0.0.1:$PORT"}}
+      configs:
+        collector:
+          content: |
+            import socketserver
+            class Lines(socketserver.StreamRequestHandler):
+                def handle(self):
+                    for line in self.rfile:
+                        print(line.decode(), end="", flush=True)
+            socketserver.ThreadingTCPServer(("", 514), Lines).serve_forever()
+    collects: the worker has started
+    only_quiet: true

@@ -22,7 +22,7 @@ pub use outcome::{Outcome, Verdict};
 pub use run::Run;
 pub use site::Orchestrator;
 pub use table::table;
-pub use verdicts::check_verdicts;
+pub use verdicts::{Disturbance, check_verdicts};
 
 /// Returns the path of a file in `tests/`.
 fn in_tests(path: &str) -> std::path::PathBuf {

@@ -11,10 +11,13 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
-use weft_rig::contract::CONTROL_PORT;
+use weft_rig::contract::{self, CONTROL_PORT};
 use weft_rig::{ContainerTasks, Host, Output, Rig, poll};
+
+/// Managers of a cluster. Any further machines are workers.
+pub(super) const MANAGERS: usize = 3;
 
 /// Directory of the projects. Only the first machine has their files.
 const PROJECTS: &str = "srv";
@@ -67,7 +70,8 @@ pub(super) struct Site {
     /// The applications' servers on the client's machine, which end with the rig.
     outside: Vec<Child>,
     command_timeout: Duration,
-    is_last_off: AtomicBool,
+    /// How many of the last machines are switched off.
+    switched_off: AtomicUsize,
 }
 
 impl Site {
@@ -79,7 +83,7 @@ impl Site {
     ) -> anyhow::Result<Self> {
         let count = match orchestrator {
             Orchestrator::Compose(_) => 1,
-            Orchestrator::Weft(_) => 3,
+            Orchestrator::Weft(_) => MANAGERS,
         };
         Self::start_machines(count, orchestrator, images, applications, cpus)
     }
@@ -113,7 +117,9 @@ impl Site {
         let copied = Command::new("cp").arg("-r").args(folders).arg(projects).status()?;
         ensure!(copied.success(), "cannot copy the applications to the first machine");
         if let Orchestrator::Weft(_) = orchestrator {
-            let cluster = Cluster::start_on_rig(rig, &Machines::Namespaces, count, 0, &[])?;
+            let managers = count.min(MANAGERS);
+            let cluster =
+                Cluster::start_on_rig(rig, &Machines::Namespaces, managers, count - managers, &[])?;
             cluster.wait_for_container_runtimes()?;
             rig = cluster.rig;
         }
@@ -124,7 +130,7 @@ impl Site {
             engines,
             outside: Vec::new(),
             command_timeout: COMMAND_TIMEOUT.div_f64(cpus.unwrap_or(1.0).min(1.0)),
-            is_last_off: AtomicBool::new(false),
+            switched_off: AtomicUsize::new(0),
         };
         for application in applications.iter().filter(|it| it.folder.join(OUTSIDE).exists()) {
             let mut command = site.in_client_image(images, application)?;
@@ -157,20 +163,41 @@ impl Site {
         Ok(self.rig.client()?)
     }
 
-    /// Cuts the power of the last machine for good, and waits until the others have noticed.
+    /// The machines that are on.
+    fn hosts_on(&self) -> &[Host] {
+        &self.hosts[..self.hosts.len() - self.switched_off.load(Ordering::Relaxed)]
+    }
+
+    /// Cuts the power of the last machine that is on for good, and waits until the others have noticed.
     pub(super) fn switch_off_last(&self) -> anyhow::Result<()> {
-        let [first, .., last] = self.hosts.as_slice() else { bail!("there is only one machine") };
-        self.is_last_off.store(true, Ordering::Relaxed);
+        let [first, .., last] = self.hosts_on() else { bail!("only one machine is on") };
+        let off = self.switched_off.fetch_add(1, Ordering::Relaxed) + 1;
         self.rig.cut_power(last)?;
-        let is_down =
-            || first.weft_ok(&["node", "ls"]).is_ok_and(|it| it.to_lowercase().contains("down"));
-        poll::until(TIMEOUT, || is_down().then_some(())).context("the node is not marked as down")
+        let is_down = || {
+            let listed = first.weft_ok(&["node", "ls"]).ok()?.to_lowercase();
+            (listed.lines().filter(|line| line.contains("down")).count() == off).then_some(())
+        };
+        poll::until(TIMEOUT, is_down).context("the node is not marked as down")
+    }
+
+    /// Restarts the daemon of a manager, and waits until all nodes that are on are ready.
+    pub(super) fn restart_daemon(&self, name: &str) -> anyhow::Result<()> {
+        let node = self.nodes().iter().find(|node| node.name() == name);
+        let node = node.with_context(|| format!("no node {name}"))?;
+        node.stop_daemon()?;
+        node.start_daemon()?;
+        node.wait_ready(TIMEOUT)?;
+        let are_ready = || {
+            let nodes = node.weft_json(&["node", "ls", "--format", "json"]).ok()?;
+            (contract::ready_nodes(&nodes) == self.hosts_on().len()).then_some(())
+        };
+        Ok(self.rig.wait_for("the nodes to be ready", TIMEOUT, are_ready)?)
     }
 
     /// The addresses of the machines that are on, in turns.
     pub(super) fn address(&self, turn: usize) -> Ipv4Addr {
-        let on = self.hosts.len() - usize::from(self.is_last_off.load(Ordering::Relaxed));
-        self.hosts[turn % on].addr()
+        let on = self.hosts_on();
+        on[turn % on.len()].addr()
     }
 
     /// The directory of a project's files.
@@ -234,13 +261,41 @@ impl Site {
         self.find_container(&format!("label=weft.service={}_{service}", application.name))
     }
 
-    /// Returns the only running container that passes a filter of `docker ps`.
-    pub(super) fn find_container(&self, filter: &str) -> anyhow::Result<Container<'_>> {
+    /// Waits until a service has tasks, and their states meet a condition.
+    pub(super) fn wait_for_tasks(
+        &self,
+        service: &str,
+        holds: impl Fn(&[&str]) -> bool,
+    ) -> anyhow::Result<()> {
+        let is_so = || {
+            let list = ["service", "ps", service, "--format", "json"];
+            let tasks = self.hosts[0].weft_json(&list).ok()?;
+            let states: Vec<&str> =
+                contract::rows(&tasks).iter().filter_map(|task| task["state"].as_str()).collect();
+            (!states.is_empty() && holds(&states)).then_some(())
+        };
+        poll::until(TIMEOUT, is_so)
+            .with_context(|| format!("the tasks of {service} do not reach the expected states"))
+    }
+
+    /// Returns the running containers of a service on Weft, by its full name.
+    pub(super) fn service_containers(&self, service: &str) -> anyhow::Result<Vec<Container<'_>>> {
+        self.containers(&format!("label=weft.service={service}"))
+    }
+
+    /// Returns the running containers that pass a filter of `docker ps`.
+    fn containers(&self, filter: &str) -> anyhow::Result<Vec<Container<'_>>> {
         let mut found = Vec::new();
-        for engine in &self.engines {
+        for engine in &self.engines[..self.hosts_on().len()] {
             let ids = engine.run(&["ps", "--quiet", "--filter", filter])?;
             found.extend(ids.lines().map(|id| Container { engine, id: id.to_owned() }));
         }
+        Ok(found)
+    }
+
+    /// Returns the only running container that passes a filter of `docker ps`.
+    pub(super) fn find_container(&self, filter: &str) -> anyhow::Result<Container<'_>> {
+        let mut found = self.containers(filter)?;
         ensure!(found.len() <= 1, "several containers have {filter}");
         found.pop().with_context(|| format!("no container has {filter}"))
     }

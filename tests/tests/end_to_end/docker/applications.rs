@@ -1,7 +1,9 @@
 //! Two light applications of `make applications`, which has seen them pass under Docker Compose,
-//! and two releases of `make verdicts`.
+//! and two releases of `make verdicts`, beside its disturbances.
 
-use weft_tests::applications::{Application, Images, Orchestrator, Run, check_verdicts};
+use weft_tests::applications::{
+    Application, Disturbance, Images, Orchestrator, Run, check_verdicts,
+};
 use weft_tests::{TIMEOUT, weft_binary};
 
 #[test]
@@ -34,6 +36,7 @@ fn django_behind_nginx_gets_the_right_verdicts() -> anyhow::Result<()> {
     check_verdicts(
         weft_binary()?,
         &only,
+        &Disturbance::ALL,
         only.len(),
         concat!(env!("CARGO_TARGET_TMPDIR"), "/verdicts").as_ref(),
     )

@@ -1,0 +1,109 @@
+//! Causes trouble in the cluster that belongs to no stack, and so must change no verdict.
+
+use crate::TIMEOUT;
+use crate::applications::site::Site;
+use anyhow::{Context, ensure};
+use std::str::FromStr;
+use weft_rig::poll;
+
+const IMAGE: &str = "apps.test/django:1";
+const SERVER: &str = "python -m http.server 80";
+
+/// Something that is wrong or under way while all releases are tried. Its service has its name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Disturbance {
+    /// A worker, which has a task with a published port, is switched off.
+    NodeDown,
+    /// A service with a published port crashes at each start.
+    CrashLoop,
+    /// A job runs throughout.
+    RunningJob,
+    /// A node fails again and again to attach a running task to the routing mesh.
+    UnattachedTask,
+}
+
+impl Disturbance {
+    /// All, in the order in which they are caused.
+    pub const ALL: [Self; 4] =
+        [Self::NodeDown, Self::CrashLoop, Self::RunningJob, Self::UnattachedTask];
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::NodeDown => "node-down",
+            Self::CrashLoop => "crash-loop",
+            Self::RunningJob => "running-job",
+            Self::UnattachedTask => "unattached-task",
+        }
+    }
+
+    fn cause(self, site: &Site) -> anyhow::Result<()> {
+        let name = self.name();
+        let create = |options: &str, command: &str| {
+            let line = format!(
+                "service create --name {name} --image {IMAGE} --pull never --init {options} -- {command}"
+            );
+            site.weft(&Vec::from_iter(line.split(' '))).map(drop)
+        };
+        match self {
+            Self::NodeDown => {
+                create("--mode global --publish 9901:80", SERVER)?;
+                site.switch_off_last()
+            }
+            Self::CrashLoop => {
+                create("--detach --publish 9902:80", "python --no-such-option")?;
+                site.wait_for_tasks(name, |states| states.contains(&"failed"))
+            }
+            Self::RunningJob => {
+                let options = "--detach --mode replicated-job --constraint node.hostname==n1";
+                create(options, "sleep infinity")
+            }
+            // A new daemon attaches every task again, and Linux refuses this one its IPv6 address.
+            Self::UnattachedTask => {
+                let options = "--publish 9903:80 --constraint node.hostname==n2 \
+                               --sysctl net.ipv6.conf.all.disable_ipv6=1";
+                create(options, SERVER)?;
+                site.restart_daemon("n2")
+            }
+        }
+    }
+}
+
+impl FromStr for Disturbance {
+    type Err = anyhow::Error;
+
+    fn from_str(text: &str) -> anyhow::Result<Self> {
+        let found = Self::ALL.into_iter().find(|it| it.name() == text);
+        found.with_context(|| format!("expected one of {}", Self::ALL.map(Self::name).join(", ")))
+    }
+}
+
+/// The disturbances of a cluster.
+pub(super) struct Disturbed {
+    /// ID of the container of the running job.
+    job: Option<String>,
+}
+
+impl Disturbed {
+    pub(super) fn cause(site: &Site, disturbances: &[Disturbance]) -> anyhow::Result<Self> {
+        for disturbance in disturbances {
+            let name = disturbance.name();
+            disturbance.cause(site).with_context(|| format!("cannot cause {name}"))?;
+            println!("Beside {name}");
+        }
+        if !disturbances.contains(&Disturbance::RunningJob) {
+            return Ok(Disturbed { job: None });
+        }
+        let job = poll::until(TIMEOUT, || job_container(site)).context("the job does not start")?;
+        Ok(Disturbed { job: Some(job) })
+    }
+
+    /// Checks that the job has run throughout.
+    pub(super) fn check(&self, site: &Site) -> anyhow::Result<()> {
+        ensure!(job_container(site) == self.job, "the unrelated job was cut short");
+        Ok(())
+    }
+}
+
+fn job_container(site: &Site) -> Option<String> {
+    Some(site.service_containers(Disturbance::RunningJob.name()).ok()?.pop()?.id)
+}
