@@ -254,9 +254,11 @@ large.files = $(EXAMPLES)/million_files $(FILES)
 large.image = $(IGNORED) stored_images::breaks::a_push_of_two
 large.logs = $(IGNORED) logs::a_gigabyte
 large.node = $(EXAMPLES)/full_node "$(TARGET_DIR)/release/weft" $(or $(TASKS),1000)
+large.release = $(EXAMPLES)/large_release "$(or $(WEFT_BINARY),$(TARGET_DIR)/release/weft)"
 large.run = $(IGNORED) run::a_gigabyte
-large: ## try a large input: TRIAL=files|image|logs|node|run
+large: ## try a large input: TRIAL=files|image|logs|node|release|run
 	$(call for,image logs run,@deploy/install-deps.sh)
-	$(call for,node,$(BUILD_OPTIMIZED))
-	$(BUILD_WEFT) $(call for,files,--example million_files) $(call for,node,--example full_node)
+	$(call for,node $(if $(WEFT_BINARY),,release),$(BUILD_OPTIMIZED))
+	$(BUILD_WEFT) $(call for,files,--example million_files) $(call for,node,--example full_node) \
+		$(call for,release,--example large_release)
 	$(trial)

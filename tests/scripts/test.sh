@@ -62,7 +62,7 @@ slice)
     slice=${SLICE:-$((0x$(git rev-parse --short=7 HEAD) % slices + 1))}
     options="--profile quick --ignore-default-filter --partition hash:$slice/$slices"
     # One test in a virtual machine, or one that waits or builds for minutes, would take most of the budget.
-    long='test(problems::replicas_on_one_node) | test(::django_) | test(tasks::secret_variables::)'
+    long='test(problems::replicas_on_one_node) | test(::django_) | test(tasks::secret_variables::) | test(_500_services_)'
     tests="not default() - ($on_uml_kernel | $on_debian_kernel | $long)"
     note="this was slice $slice of $slices, without virtual machines; \"make test-slice SLICE=$slice\" repeats it"
     ;;

@@ -5,6 +5,7 @@ pub(crate) mod containers;
 pub(crate) mod exec;
 pub(crate) mod faults;
 pub(crate) mod gpus;
+mod large_stacks;
 pub(crate) mod logs;
 pub(crate) mod orchestration;
 pub(crate) mod prepared_updates;

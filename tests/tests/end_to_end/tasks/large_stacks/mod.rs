@@ -1,0 +1,4 @@
+//! Stacks of many services are released, rolled back and removed as small ones are.
+
+mod releases;
+mod removal;
