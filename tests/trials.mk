@@ -88,10 +88,10 @@ move-in: ## move running applications from Docker Compose to Weft while a client
 	ENGINE=$(ENGINE) $(BINARY) tests/scripts/test-applications.sh $(EXAMPLES)/move_in \
 		--logs $(TARGET_DIR)/move-in $(call option,only,ONLY) $(call option,scenario,SCENARIO)
 
-verdicts: ## deploy good and bad releases of real applications, and check their verdicts [ONLY=names] [WEFT_BINARY=..]
+verdicts: ## deploy good and bad releases of real applications, and check their verdicts [ONLY=names] [WITHOUT=disturbances] [WEFT_BINARY=..]
 	@deploy/install-deps.sh applications
 	$(BUILD_WEFT) --example verdicts
-	$(BINARY) $(EXAMPLES)/verdicts --logs $(TARGET_DIR)/verdicts $(call option,only,ONLY) $(ARGS)
+	$(BINARY) $(EXAMPLES)/verdicts --logs $(TARGET_DIR)/verdicts $(call option,only,ONLY) $(call option,without,WITHOUT) $(ARGS)
 
 stacks: ## check which stack files can be deployed [STACKS=directory] [DEPLOY=1: on a cluster]
 ifdef DEPLOY
@@ -254,9 +254,11 @@ large.files = $(EXAMPLES)/million_files $(FILES)
 large.image = $(IGNORED) stored_images::breaks::a_push_of_two
 large.logs = $(IGNORED) logs::a_gigabyte
 large.node = $(EXAMPLES)/full_node "$(TARGET_DIR)/release/weft" $(or $(TASKS),1000)
+large.release = $(EXAMPLES)/large_release "$(or $(WEFT_BINARY),$(TARGET_DIR)/release/weft)"
 large.run = $(IGNORED) run::a_gigabyte
-large: ## try a large input: TRIAL=files|image|logs|node|run
+large: ## try a large input: TRIAL=files|image|logs|node|release|run
 	$(call for,image logs run,@deploy/install-deps.sh)
-	$(call for,node,$(BUILD_OPTIMIZED))
-	$(BUILD_WEFT) $(call for,files,--example million_files) $(call for,node,--example full_node)
+	$(call for,node $(if $(WEFT_BINARY),,release),$(BUILD_OPTIMIZED))
+	$(BUILD_WEFT) $(call for,files,--example million_files) $(call for,node,--example full_node) \
+		$(call for,release,--example large_release)
 	$(trial)
