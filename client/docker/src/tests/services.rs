@@ -319,3 +319,44 @@ async fn tasks_are_filtered_as_waiting_clients_request() {
     assert_eq!(call(&cluster, "GET", "/tasks/t", "").await.status, StatusCode::BAD_REQUEST);
     assert_eq!(call(&cluster, "GET", "/tasks/x", "").await.status, StatusCode::NOT_FOUND);
 }
+
+#[tokio::test]
+async fn a_client_that_waits_for_a_global_service_gets_only_the_tasks_that_it_can_expect() {
+    let on = |id: &str, node: &str, state: TaskState, desired: DesiredState| wire::Task {
+        node_id: node.to_owned(),
+        status: Some(wire::TaskStatus { state: state.number(), ..wire::TaskStatus::default() }),
+        desired_state: desired.number(),
+        ..task(id, 1, "httpd")
+    };
+    let down =
+        wire::NodeStatus { state: wire::NodeState::Down.into(), ..wire::NodeStatus::default() };
+    let tasks = wire::ListTasksResponse {
+        tasks: vec![
+            on("runs", "up", TaskState::Running, DesiredState::Running),
+            on("drained", "up", TaskState::Shutdown, DesiredState::Shutdown),
+            on("lost", "off", TaskState::Running, DesiredState::Running),
+            on("done", "off", TaskState::Complete, DesiredState::Running),
+        ],
+        nodes: vec![node("up", "n1"), wire::Node { status: Some(down), ..node("off", "n2") }],
+        ..wire::ListTasksResponse::default()
+    };
+    let waiting = r#"{"_up-to-date":{"true":true},"service":{"web":true}}"#;
+    for (is_job, filters, found) in [
+        (false, waiting, "runs"),
+        (true, waiting, "runs drained done"),
+        (false, r#"{"service":{"web":true}}"#, "runs drained lost done"),
+    ] {
+        let mut services = web(2, 7);
+        let spec = services.services[0].service.as_mut().unwrap().spec.as_mut().unwrap();
+        spec.replicated = None;
+        spec.global = (!is_job).then(Default::default);
+        spec.global_job = is_job.then(Default::default);
+        let fake = FakeCluster::default().returns("ListServices", &services);
+        let cluster =
+            fake.returns("ListNetworks", &networks()).returns("ListTasks", &tasks).connect();
+        let path = format!("/tasks?filters={}", query(filters));
+        let listed = call(&cluster, "GET", &path, "").await.json();
+        let ids = listed.as_array().unwrap().iter().map(|task| task["ID"].as_str().unwrap());
+        assert_eq!(ids.collect::<Vec<_>>().join(" "), found, "{filters}");
+    }
+}

@@ -2,6 +2,7 @@
 //! and find tasks and containers from each other as in Swarm mode.
 
 mod real_tools;
+mod stop_and_start;
 
 use anyhow::{Context, ensure};
 use serde_json::Value;
