@@ -20,6 +20,7 @@ use std::collections::BTreeMap;
 use std::mem;
 use weft_client::STALE;
 use weft_proto::convert::SharedTask;
+use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::wire;
 
 const FILTERS: [&str; 8] = [
@@ -30,7 +31,8 @@ const FILTERS: [&str; 8] = [
     "node",
     "runtime",
     "service",
-    // Whether a task has the service's current spec. Used by clients that wait for convergence.
+    // Whether a task has the service's current spec, and counts. Only clients that wait for
+    // convergence use it.
     "_up-to-date",
 ];
 
@@ -112,16 +114,18 @@ fn matches(
     nodes: &[wire::Node],
 ) -> bool {
     let spec = service.spec.as_ref();
+    let mode = mode(Some(service));
+    let own_node = || nodes.iter().find(|found| found.id == task.node_id);
     let is_on = |node: &String| {
-        let hostname = nodes
-            .iter()
-            .find(|found| found.id == task.node_id)
-            .and_then(|node| node.description.as_ref());
+        let hostname = own_node().and_then(|node| node.description.as_ref());
         task.node_id == *node || hostname.is_some_and(|found| found.hostname == *node)
     };
-    let is_current = || spec.is_some_and(|spec| spec.task.as_ref() == own_spec.as_deref());
+    let is_current = || {
+        spec.is_some_and(|spec| spec.task.as_ref() == own_spec.as_deref())
+            && counts_for_progress(task, &mode, own_node())
+    };
     let full_name = || format!("{}.{}.{}", task.service_name, task.slot, task.id);
-    let desired = desired(task.desired_state, &mode(Some(service)));
+    let desired = desired(task.desired_state, &mode);
     filters.any("desired-state", |state| desired == state)
         && filters.any("id", |start| task.id.starts_with(start))
         && filters.any("name", |start| full_name().starts_with(start))
@@ -130,6 +134,23 @@ fn matches(
         && filters
             .any("_up-to-date", |wanted| is_current() == matches!(wanted.as_str(), "1" | "true"))
         && filters.labels("label", &labels(spec.map_or(&[], |spec| &spec.labels)))
+}
+
+/// Checks whether a client that waits for a service should count a task. Docker's CLI expects a task of
+/// a global service or job to succeed on every node for which one is listed, even if the node is down or
+/// drained. In the other modes it counts slots, and skips the nodes that are down by itself.
+fn counts_for_progress(task: &wire::Task, mode: &Mode, node: Option<&wire::Node>) -> bool {
+    if mode.has_slots() {
+        return true;
+    }
+    let status = node.and_then(|node| node.status.as_ref());
+    let is_up = status.is_some_and(|status| status.state() != wire::NodeState::Down);
+    if mode.is_job() {
+        let state = task.status.as_ref().and_then(|status| TaskState::from_number(status.state));
+        is_up || state == Some(TaskState::Complete)
+    } else {
+        is_up && task.desired_state == DesiredState::Running.number()
+    }
 }
 
 async fn inspect(State(cluster): State<Cluster>, Path(id): Path<String>) -> Result<Json<Task>> {
