@@ -26,6 +26,8 @@ pub enum TaskReason {
     ExitUnreported,
     /// It is not ready within its limit, and keeps starting because no other task serves.
     Overdue,
+    /// Somebody has stopped its container. Unless it has ended, its node holds it for `docker start`.
+    Stopped,
 }
 
 impl TaskReason {

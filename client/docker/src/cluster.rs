@@ -1,6 +1,6 @@
 //! The handlers' connection to the cluster and to the local container engine.
 
-use crate::engine::{Attacher, Attachments, Engine, TaskContainers};
+use crate::engine::{Attacher, Attachments, Engine, TaskContainers, TaskHolder};
 use crate::error::{ApiError, Result};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -19,6 +19,7 @@ pub struct Cluster {
     is_local: bool,
     engine: Engine,
     tasks: TaskContainers,
+    holder: Option<Arc<dyn TaskHolder>>,
     attachments: Option<Arc<Attachments>>,
     clock: Arc<dyn Clock>,
 }
@@ -36,6 +37,7 @@ impl Cluster {
             is_local: false,
             engine: Engine::none(),
             tasks: TaskContainers::default(),
+            holder: None,
             attachments: None,
             clock,
         }
@@ -45,6 +47,16 @@ impl Cluster {
     #[must_use]
     pub fn with_task_containers(self, tasks: TaskContainers) -> Self {
         Cluster { tasks, ..self }
+    }
+
+    /// Lets clients stop these containers and start them again.
+    #[must_use]
+    pub fn with_task_holder(self, holder: Arc<dyn TaskHolder>) -> Self {
+        Cluster { holder: Some(holder), ..self }
+    }
+
+    pub(crate) fn task_holder(&self) -> Option<&Arc<dyn TaskHolder>> {
+        self.holder.as_ref()
     }
 
     /// Returns the same cluster and node, reached through another channel.

@@ -29,7 +29,7 @@ mod tls_info;
 mod unread;
 
 pub use cluster::Cluster;
-pub use engine::{Attacher, Engine, TaskContainer, TaskContainers, follow_containers};
+pub use engine::{Attacher, Engine, TaskContainer, TaskContainers, TaskHolder, follow_containers};
 pub use error::NOT_A_MANAGER;
 pub use objects::{ImportError, ImportOptions, Imported, Outcome, import_swarm};
 pub use server::{routes, serve, serve_connection, serve_each};

@@ -89,6 +89,7 @@ pub fn routes(cluster: Cluster) -> Router {
         .layer(from_fn_with_state(cluster.clone(), engine::with_local_networks))
         .layer(from_fn_with_state(cluster.clone(), engine::with_attachments))
         .layer(from_fn_with_state(cluster.clone(), engine::with_tasks))
+        .layer(from_fn_with_state(cluster.clone(), engine::with_holds))
         .layer(from_fn_with_state(cluster.clone(), engine::without_secret_values))
         .with_state(cluster);
     // Wraps the router, since layers see a request only after it has been routed.

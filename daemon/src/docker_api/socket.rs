@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
 use tower::service_fn;
-use weft_docker::{Cluster, Engine, TaskContainers};
+use weft_docker::{Cluster, Engine, TaskContainers, TaskHolder};
 use weft_proto::defaults::CALLER_PREFIX;
 use weft_proto::time::{Clock, next_poll};
 use weft_runtime::engine::EngineChoice;
@@ -65,6 +65,7 @@ impl DockerSocket {
         self,
         control_socket: PathBuf,
         tasks: TaskContainers,
+        holder: Arc<dyn TaskHolder>,
         attachments: Attachments,
         clock: Arc<dyn Clock>,
         stop: CancellationToken,
@@ -73,6 +74,7 @@ impl DockerSocket {
         let engine = engine(engine_choice.clone(), path.clone(), tasks.clone());
         let cluster = Cluster::local(channel(control_socket.clone(), None), engine, clock)
             .with_task_containers(tasks.clone())
+            .with_task_holder(holder)
             .with_attacher(Arc::new(NodeAttacher(attachments)), path.clone());
         tokio::spawn(weft_docker::follow_containers(cluster.clone(), stop.clone()));
         let cluster_for = move |client: &UnixStream| match caller::of(client, &tasks.list()) {

@@ -138,6 +138,7 @@ pub(crate) async fn run(mut config: DaemonConfig) -> anyhow::Result<()> {
     let docker = docker.serve(
         config.paths.socket(),
         containers,
+        node.task_holder(),
         node.attachments.clone(),
         Arc::new(SystemClock),
         stop.clone(),

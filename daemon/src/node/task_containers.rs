@@ -1,11 +1,39 @@
-//! Lists the containers of this node's tasks, for the Docker API.
+//! Lists the containers of this node's tasks for the Docker API, and holds those that it stops.
 
 use crate::node::handle::NodeHandle;
-use weft_docker::{TaskContainer, TaskContainers};
+use std::io;
+use std::sync::Arc;
+use tokio::sync::watch;
+use weft_docker::{TaskContainer, TaskContainers, TaskHolder};
+use weft_proto::TaskId;
 use weft_proto::object::Task;
 use weft_runtime::Runtime;
+use weft_runtime::engine::EngineRuntime;
+
+/// Holds tasks in the engine runtime of the current worker.
+#[derive(Debug)]
+struct EngineHolder(watch::Receiver<Option<Arc<EngineRuntime>>>);
+
+#[tonic::async_trait]
+impl TaskHolder for EngineHolder {
+    async fn hold(&self, task: TaskId) -> io::Result<()> {
+        let engine = self.0.borrow().clone();
+        engine.ok_or_else(|| io::Error::other("its worker is not running"))?.begin_hold(task).await
+    }
+
+    fn release(&self, task: TaskId) {
+        let engine = self.0.borrow().clone();
+        if let Some(engine) = engine {
+            engine.release_hold(task);
+        }
+    }
+}
 
 impl NodeHandle {
+    pub(super) fn task_holder(&self) -> Arc<dyn TaskHolder> {
+        Arc::new(EngineHolder(self.images.0.subscribe()))
+    }
+
     /// Follows the worker, whenever there is one. Never waits for a change of the node's membership.
     pub(super) fn task_containers(&self) -> TaskContainers {
         let (engine, assignments) = (self.images.0.subscribe(), self.assignments.clone());

@@ -64,7 +64,8 @@ same_variants!(
         NotListening,
         NodeDown,
         ExitUnreported,
-        Overdue
+        Overdue,
+        Stopped
     },
     "expected a reason"
 );

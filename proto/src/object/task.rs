@@ -261,16 +261,25 @@ impl TaskStatus {
         earlier.state.is_terminal() && self.state == TaskState::Running
     }
 
-    /// Checks whether this says something new about the ports of a task that keeps running.
-    pub fn updates_ports_of(&self, known: &TaskStatus) -> bool {
+    /// Checks whether its container was stopped, and its node keeps the slot until it is started again.
+    pub fn is_held(&self) -> bool {
+        self.reason == Some(TaskReason::Stopped) && !self.state.is_terminal()
+    }
+
+    /// Checks whether this says something new about the ports or the hold of a task that stays in the
+    /// state running.
+    pub fn updates_running(&self, known: &TaskStatus) -> bool {
         let runs = |status: &TaskStatus| {
             status.state == TaskState::Running
-                && status.reason.is_none_or(|reason| reason == TaskReason::NotListening)
+                && matches!(
+                    status.reason,
+                    None | Some(TaskReason::NotListening | TaskReason::Stopped)
+                )
         };
-        runs(self)
-            && runs(known)
-            && (self.reason, &self.listening, self.listens_elsewhere)
-                != (known.reason, &known.listening, known.listens_elsewhere)
+        let is_different = (self.reason, &self.listening, self.listens_elsewhere)
+            != (known.reason, &known.listening, known.listens_elsewhere);
+        let is_extended = self.is_held() && self.message != known.message;
+        runs(self) && runs(known) && (is_different || is_extended)
     }
 
     /// Replaces the message together with its reason.

@@ -3,7 +3,7 @@
 use crate::cgroup::Usage;
 use crate::log::LogRotation;
 use crate::{
-    LogLines, LogQuery, Port, Runtime, RuntimeError, StopPolicy, TaskAccess, TaskLaunch,
+    Hold, LogLines, LogQuery, Port, Runtime, RuntimeError, StopPolicy, TaskAccess, TaskLaunch,
     TaskObservation, VolumeStorage,
 };
 use async_trait::async_trait;
@@ -102,6 +102,10 @@ impl Runtime for Runtimes {
 
     fn has_vanished(&self, task: TaskId) -> bool {
         self.containers.has_vanished(task)
+    }
+
+    fn hold(&self, task: TaskId) -> Option<Hold> {
+        self.containers.hold(task)
     }
 
     fn predates_boot(&self, task: TaskId) -> bool {

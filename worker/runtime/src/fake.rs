@@ -1,8 +1,8 @@
 //! Mocks a task runtime without processes, for tests.
 
 use crate::{
-    Exit, ExitReason, LogLine, LogLines, LogQuery, Port, Runtime, RuntimeError, StopPolicy, Tail,
-    TaskLaunch, TaskObservation, VolumeStorage,
+    Exit, ExitReason, Hold, LogLine, LogLines, LogQuery, Port, Runtime, RuntimeError, StopPolicy,
+    Tail, TaskLaunch, TaskObservation, VolumeStorage,
 };
 use async_trait::async_trait;
 use futures::StreamExt;
@@ -36,6 +36,7 @@ struct State {
     open: BTreeMap<TaskId, BTreeSet<Port>>,
     volumes: BTreeMap<String, VolumeStorage>,
     volumes_unknown: bool,
+    holds: BTreeMap<TaskId, Hold>,
     pids: u32,
 }
 
@@ -91,6 +92,12 @@ impl FakeRuntime {
     /// Simulates a task exiting on its own.
     pub fn exit(&self, task: TaskId, reason: ExitReason) {
         self.set(task, exited(reason));
+    }
+
+    /// Puts a hold on a task, or releases it.
+    pub fn set_hold(&self, task: TaskId, hold: Hold) {
+        self.state.lock().holds.insert(task, hold);
+        self.announce();
     }
 
     /// Puts a task into any state.
@@ -193,6 +200,10 @@ impl Runtime for FakeRuntime {
 
     async fn check(&self, task: TaskId, _: &[String], _: Duration) -> Result<(), String> {
         self.state.lock().checks.get(&task).cloned().map_or(Ok(()), Err)
+    }
+
+    fn hold(&self, task: TaskId) -> Option<Hold> {
+        self.state.lock().holds.get(&task).copied()
     }
 
     fn open_ports(&self, task: TaskId) -> BTreeSet<Port> {

@@ -3,7 +3,7 @@
 use crate::cgroup::Usage;
 use crate::log::LogRotation;
 use crate::{
-    LogLines, LogQuery, RuntimeError, StopPolicy, TaskAccess, TaskLaunch, TaskObservation,
+    Hold, LogLines, LogQuery, RuntimeError, StopPolicy, TaskAccess, TaskLaunch, TaskObservation,
 };
 use async_trait::async_trait;
 use std::collections::{BTreeMap, BTreeSet};
@@ -88,6 +88,11 @@ pub trait Runtime: fmt::Debug + Send + Sync {
     /// still follow.
     fn has_vanished(&self, _task: TaskId) -> bool {
         false
+    }
+
+    /// Returns the hold on a task whose container is being stopped, or was, through the Docker API.
+    fn hold(&self, _task: TaskId) -> Option<Hold> {
+        None
     }
 
     /// Checks whether a task that it has was prepared before the machine's last boot.

@@ -59,7 +59,7 @@ pub use interface::{Port, Runtime, VolumeStorage};
 pub use launch::{InvalidLaunch, Limits, NanoCpus, StopPolicy, TaskLaunch};
 pub use launch_options::{Bind, LaunchOptions, Origin, Tmpfs, Ulimit};
 pub use log::{LogLine, LogLines, LogQuery, LogStream, Tail};
-pub use observation::{Exit, ExitReason, TaskObservation};
+pub use observation::{Exit, ExitReason, Hold, TaskObservation};
 pub use port_forward::connect_to_port;
 pub use process::{ProcessRuntime, ProcessRuntimeConfig};
 pub use task_file::TaskFile;

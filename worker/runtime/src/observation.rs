@@ -7,7 +7,8 @@ use std::time::SystemTime;
 /// The observed state of a task.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TaskObservation {
-    /// Directory, cgroup and launch record exist; nothing runs yet.
+    /// Directory, cgroup and launch record exist; nothing runs yet. A container that was stopped under a
+    /// [`Hold`] is in this state again.
     Prepared,
     /// The supervisor runs, and sets up the task's root file system and namespaces.
     Starting,
@@ -29,6 +30,25 @@ impl TaskObservation {
         match self {
             Self::Exited(exit) => Some(exit),
             Self::Prepared | Self::Starting | Self::Running { .. } => None,
+        }
+    }
+}
+
+/// The state of a task whose container was stopped, and is to run again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Hold {
+    /// It must stay down until then, unless it is released.
+    Until(SystemTime),
+    /// A client has asked for its start.
+    Released,
+}
+
+impl Hold {
+    /// Returns until when the task must stay down; `None` if it may start.
+    pub fn until(self) -> Option<SystemTime> {
+        match self {
+            Self::Until(until) => Some(until),
+            Self::Released => None,
         }
     }
 }
@@ -57,6 +77,8 @@ pub enum ExitReason {
     Lost(String),
     /// The machine was restarted while the command ran.
     Rebooted,
+    /// Somebody else than the cluster has stopped its container, so the exit code says nothing.
+    Stopped,
 }
 
 impl Exit {
@@ -71,7 +93,10 @@ impl Exit {
         match self.reason {
             ExitReason::Code(code) => Some(code),
             ExitReason::Signal(signal) => Some(128 + signal),
-            ExitReason::NotStarted(_) | ExitReason::Lost(_) | ExitReason::Rebooted => None,
+            ExitReason::NotStarted(_)
+            | ExitReason::Lost(_)
+            | ExitReason::Rebooted
+            | ExitReason::Stopped => None,
         }
     }
 }
@@ -87,6 +112,7 @@ impl fmt::Display for Exit {
             ExitReason::NotStarted(message) => write!(f, "could not start: {message}"),
             ExitReason::Lost(message) => f.write_str(message),
             ExitReason::Rebooted => f.write_str("its node was restarted"),
+            ExitReason::Stopped => f.write_str("its container was stopped by hand"),
         }
     }
 }

@@ -53,7 +53,7 @@ fn is_news(known: &TaskStatus, status: &TaskStatus) -> bool {
     // A task ends once: one that has completed is not lost in a later reboot.
     !known.state.is_terminal() && known.state < status.state
         || remark
-        || status.updates_ports_of(known)
+        || status.updates_running(known)
 }
 
 /// Removes acknowledged reports and those of deleted tasks. Returns true if any was removed.

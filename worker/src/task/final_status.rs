@@ -38,6 +38,16 @@ pub(super) fn ended(exit: &Exit, limits: &Resources) -> TaskStatus {
     TaskStatus { exit_code: exit.shell_code(), ..failed(error, exit.at.into()) }
 }
 
+/// Builds the status of a service's task whose container somebody has stopped for good. It has neither
+/// finished nor failed, so it counts as orphaned: its restart has no delay and uses no attempt.
+pub(super) fn stopped_by_hand(exit: &Exit) -> TaskStatus {
+    TaskStatus {
+        state: TaskState::Orphaned,
+        reason: Some(TaskReason::Stopped),
+        ..failed(reason(&exit.reason), exit.at.into())
+    }
+}
+
 /// Builds the status of a task that was stopped after failed health checks. Its exit code is
 /// irrelevant.
 pub(super) fn unhealthy(why: &str, exit: &Exit) -> TaskStatus {
@@ -129,6 +139,7 @@ fn reason(reason: &ExitReason) -> String {
         },
         ExitReason::NotStarted(text) | ExitReason::Lost(text) => text.clone(),
         ExitReason::Rebooted => "its node was restarted".to_owned(),
+        ExitReason::Stopped => "its container was stopped by hand".to_owned(),
     }
 }
 

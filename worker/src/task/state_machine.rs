@@ -41,6 +41,8 @@ pub struct TaskView<'a> {
     pub vanished: bool,
     /// That has been reported.
     pub exit_reported: bool,
+    /// True while it must stay down, because its container was stopped through the Docker API.
+    pub held: bool,
     /// Why it failed to start, if it did.
     pub failure: Option<&'a JobFailure>,
     /// The current time.
@@ -138,6 +140,10 @@ fn towards_running(view: &TaskView<'_>) -> TaskStep {
     }
     let waits = view.task.replaces.is_some();
     match view.seen {
+        // While it stops, its health checks may fail.
+        Some(TaskObservation::Prepared | TaskObservation::Running { .. }) if view.held => {
+            TaskStep::Wait
+        }
         // Somebody started its container by hand, beside the task that it replaces.
         Some(TaskObservation::Running { .. }) if waits => TaskStep::Stop,
         Some(TaskObservation::Running { .. }) if view.abandoned => TaskStep::Stop,
@@ -155,6 +161,12 @@ fn towards_running(view: &TaskView<'_>) -> TaskStep {
         }
         Some(TaskObservation::Exited(exit)) if view.sharing == Sharing::OwnerIsDown => {
             TaskStep::Report(final_status::lost_network(exit))
+        }
+        // For a job, that is a failed attempt.
+        Some(TaskObservation::Exited(exit))
+            if exit.reason == ExitReason::Stopped && view.task.iteration == 0 =>
+        {
+            TaskStep::Report(final_status::stopped_by_hand(exit))
         }
         Some(TaskObservation::Exited(exit)) => TaskStep::Report(match view.health {
             TaskHealth::Unhealthy(why) => final_status::unhealthy(why, exit),

@@ -63,6 +63,7 @@ impl World {
             sharing: Sharing::Free,
             vanished: false,
             exit_reported: false,
+            held: false,
             abandoned: false,
             task: &self.task,
             reported: self.task.status.state,
@@ -360,4 +361,34 @@ fn a_dead_process_is_reported_without_its_engine_and_ends_its_task_only_if_the_e
         (TaskState::Running, Some(TaskReason::ExitUnreported))
     );
     assert_eq!(step(&world, true), TaskStep::Wait);
+}
+
+#[test]
+fn a_held_task_neither_starts_nor_fails_but_yields_to_the_cluster() {
+    let held = |world: &World| next_step(&TaskView { held: true, ..world.view() });
+    let mut world =
+        World::new(TaskState::Starting, DesiredState::Running, Some(TaskObservation::Prepared));
+    assert_eq!(held(&world), TaskStep::Wait);
+    assert_eq!(world.next(), TaskStep::Start("/ns".into()));
+    world.task.desired = DesiredState::Shutdown;
+    assert_eq!(held(&world), TaskStep::Stop);
+
+    let mut stopping = World::new(TaskState::Running, DesiredState::Running, Some(running()));
+    stopping.health = TaskHealth::Unhealthy("it has closed its port".to_owned());
+    assert_eq!(held(&stopping), TaskStep::Wait);
+}
+
+#[test]
+fn a_container_that_was_stopped_by_hand_has_not_completed() {
+    let expected =
+        [(0, TaskState::Orphaned, Some(TaskReason::Stopped)), (1, TaskState::Failed, None)];
+    for (iteration, state, reason) in expected {
+        let seen = Some(exited(ExitReason::Stopped));
+        let mut world = World::new(TaskState::Running, DesiredState::Running, seen);
+        world.task.iteration = iteration;
+        let TaskStep::Report(status) = world.next() else {
+            panic!("its end is not reported");
+        };
+        assert_eq!((status.state, status.reason), (state, reason));
+    }
 }

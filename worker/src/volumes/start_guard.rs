@@ -13,6 +13,7 @@ use weft_proto::TaskId;
 use weft_proto::object::{Content, ImageDataCheck, Task};
 use weft_proto::reason::TaskMessage;
 use weft_proto::spec::DataSource;
+use weft_runtime::Hold;
 
 /// Interval at which a waiting task's data is inspected again, if nothing else happens.
 const RECHECK: Duration = Duration::from_secs(2);
@@ -124,7 +125,10 @@ impl NodeData {
         if !may_have_data(task) {
             return Ok(0);
         }
-        if let Some(reason) = self.foreign_writer(task).await? {
+        // The tool that starts a container again has its volumes mounted, and waits for the start.
+        if self.runtime.hold(task.id) != Some(Hold::Released)
+            && let Some(reason) = self.foreign_writer(task).await?
+        {
             return Err(reason);
         }
         let shared = self.confirm_overlap(task).await;

@@ -103,6 +103,7 @@ fn row(task: &Task, nodes: &NodeNames, past: bool) -> TaskRow {
         host_ports: task.spec.host_ports.iter().map(ToString::to_string).collect(),
         waits_until: None,
         is_notable: task.status.reason == Some(TaskReason::NotListening)
+            || task.status.is_held()
             || task.network_task.is_some(),
         waits: false,
         past,

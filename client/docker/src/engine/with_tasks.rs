@@ -21,9 +21,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long a daemon that has started may take to know its tasks again, and how often that is checked.
+/// How long a daemon that has started may take to know its tasks again.
 const ADOPTION: Duration = Duration::from_secs(15);
-const ADOPTION_POLL: Duration = Duration::from_millis(100);
+/// How often a request that waits for the tasks looks at them.
+const POLL: Duration = Duration::from_millis(100);
 
 /// Lists the containers of this node's tasks. By default there are none.
 #[derive(Clone)]
@@ -50,15 +51,36 @@ impl TaskContainers {
             summary["State"] == "running"
                 && TASK_LABELS.iter().any(|it| summary["Labels"][it].is_string())
         };
-        while self.since.elapsed() < ADOPTION {
-            let known = self.list();
+        let are_known = |known: &[TaskContainer]| {
             let is_known =
                 |it: &Value| known.iter().any(|task| it["Id"] == task.container.id.as_str());
-            if summaries.iter().filter(is_running_task).all(is_known) {
-                return;
+            summaries.iter().filter(is_running_task).all(is_known)
+        };
+        self.wait_until(ADOPTION.saturating_sub(self.since.elapsed()), are_known).await;
+    }
+
+    /// Finds the task of a container, also just after the daemon has started.
+    pub(super) async fn find_adopted(&self, id: &str) -> Option<TaskContainer> {
+        let is_it = |found: &TaskContainer| found.container.id.as_str() == id;
+        let limit = ADOPTION.saturating_sub(self.since.elapsed());
+        self.wait_until(limit, |known| known.iter().any(is_it)).await;
+        self.list().into_iter().find(is_it)
+    }
+
+    /// Waits until the containers satisfy a condition. Returns false if they do not within `limit`.
+    pub(super) async fn wait_until(
+        &self,
+        limit: Duration,
+        condition: impl Fn(&[TaskContainer]) -> bool,
+    ) -> bool {
+        let end = Instant::now() + limit;
+        while Instant::now() < end {
+            if condition(&self.list()) {
+                return true;
             }
-            tokio::time::sleep(ADOPTION_POLL).await;
+            tokio::time::sleep(POLL).await;
         }
+        false
     }
 
     /// Finds the running container whose default host name, such as `web-1`, is `name`. Tools find

@@ -10,6 +10,7 @@ mod requests;
 mod secrets;
 mod services;
 mod stacks;
+mod stop_and_start;
 mod third_party_tools;
 mod versions;
 

@@ -56,6 +56,7 @@ fn is_running(state: &State, task: &Task) -> bool {
     let node = task.node.and_then(|id| state.node(id));
     task.is_wanted()
         && task.status.state == TaskState::Running
+        && !task.status.is_held()
         && node.is_none_or(|node| is_up(node))
 }
 

@@ -231,6 +231,7 @@ pub(super) fn endpoint(view: &State, task: &Task, network: NetworkId) -> Option<
 fn is_ready(task: &Task, node: NodeState) -> bool {
     task.status.state == TaskState::Running
         && task.status.reason != Some(TaskReason::ExitUnreported)
+        && !task.status.is_held()
         && task.desired == DesiredState::Running
         && node != NodeState::Down
 }

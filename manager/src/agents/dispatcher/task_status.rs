@@ -10,7 +10,7 @@ use weft_proto::object::{StartLimit, Task, TaskStatus};
 use weft_proto::reason::TaskReason;
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
-use weft_proto::{NodeId, TaskId, wire};
+use weft_proto::{NodeId, TaskId, window, wire};
 
 /// Maximum length of a message and error of a status. They are replicated and kept with the task's
 /// record.
@@ -67,11 +67,12 @@ pub(super) fn plan(view: &State, reports: &BTreeMap<ReportKey, Report>) -> Plan 
             plan.unknown.push(*key);
             continue;
         };
-        let reported = without_arguments(&task.spec, with_stop_reason(task, &report.status));
+        let storable = window::storable_status(report.status.clone(), view.is_finalized());
+        let reported = without_arguments(&task.spec, with_stop_reason(task, &storable));
         if on != *node {
             plan.foreign.push(*key);
         } else if let Some(status) =
-            updated_status(&task.status, &reported).or_else(|| updated_ports(task, &report.status))
+            updated_status(&task.status, &reported).or_else(|| updated_running(task, &storable))
         {
             let startup = startup(task, &report.status);
             let mut task = Task::clone(task);
@@ -135,9 +136,9 @@ fn with_stop_reason(task: &Task, reported: &TaskStatus) -> TaskStatus {
     status
 }
 
-/// Returns the status after a report on the ports of a task that keeps running.
-fn updated_ports(task: &Task, reported: &TaskStatus) -> Option<TaskStatus> {
-    (task.is_wanted() && reported.updates_ports_of(&task.status)).then(|| TaskStatus {
+/// Returns the status after a report on the ports or the hold of a task that stays in the state running.
+fn updated_running(task: &Task, reported: &TaskStatus) -> Option<TaskStatus> {
+    (task.is_wanted() && reported.updates_running(&task.status)).then(|| TaskStatus {
         at: task.status.at,
         dependents_delay: task.status.dependents_delay,
         ..reported.clone()
@@ -160,9 +161,31 @@ fn updated_status(known: &TaskStatus, reported: &TaskStatus) -> Option<TaskStatu
 #[cfg(test)]
 mod tests {
     use super::*;
-    use weft_proto::fixture;
-    use weft_proto::object::{PortSource, TaskPort};
+    use weft_proto::fixture::{self, TaskFixture};
+    use weft_proto::object::{Cluster, PortSource, TaskPort};
     use weft_proto::spec::Protocol;
+
+    #[test]
+    fn a_hold_and_its_end_are_recorded_once_all_managers_know_them() {
+        let node = fixture::node(1);
+        let task = fixture::task(1, &fixture::service(1, 1)).on(&node).state(TaskState::Running);
+        let running = TaskStatus::new(TaskState::Running, Timestamp::default(), "running");
+        let held = |until: &str| {
+            TaskStatus::new(TaskState::Running, running.at, TaskReason::Stopped.with(until))
+        };
+        let is_recorded = |cluster: Cluster, known: &TaskStatus, status: &TaskStatus| {
+            let known = Task { status: known.clone(), ..task.clone() };
+            let view =
+                weft_core::fixture::state(vec![cluster.into(), node.clone().into(), known.into()]);
+            let report = Report { session: 1, status: status.clone() };
+            !plan(&view, &BTreeMap::from([((node.id, task.id), report)])).changes.is_empty()
+        };
+        assert!(is_recorded(fixture::cluster(), &running, &held("until noon")));
+        assert!(is_recorded(fixture::cluster(), &held("until noon"), &held("until one")));
+        assert!(!is_recorded(fixture::cluster(), &held("until one"), &held("until one")));
+        assert!(is_recorded(fixture::cluster(), &held("until one"), &running));
+        assert!(!is_recorded(fixture::oldest_cluster(), &running, &held("until noon")));
+    }
 
     #[test]
     fn a_start_lasts_until_the_first_port_is_open() {

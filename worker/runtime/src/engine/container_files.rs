@@ -3,7 +3,8 @@
 //! permit to start.
 //!
 //! A container can only start while its permit exists, which is while the daemon is starting it.
-//! So `docker start` and `docker restart` fail, whether or not the daemon is running.
+//! So `docker start` and `docker restart` fail on the engine's own socket, whether or not the daemon
+//! is running.
 //!
 //! The directory is on a tmpfs. The engine persists a container's configuration on disk, so that
 //! must contain only the paths of these files, never the secrets themselves. Secret
@@ -215,6 +216,13 @@ impl TaskFiles {
             fs::write(dir.join(RUNNING), serde_json::to_vec(&record)?)
         } else {
             Ok(())
+        }
+    }
+
+    /// Removes that record.
+    pub(super) fn clear_running(&self, task: TaskId) {
+        if let Err(error) = fs::remove_file(self.dir(task).join(RUNNING)) {
+            warn!(%task, %error, "cannot record that the container has stopped");
         }
     }
 

@@ -93,6 +93,7 @@ impl Shared {
             image_port: facts.port,
             observation: TaskObservation::Prepared,
             outcome: None,
+            stopper: None,
         }))
     }
 

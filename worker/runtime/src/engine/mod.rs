@@ -31,6 +31,7 @@ mod fake_engine;
 mod file_trees;
 mod foreign_writers;
 mod health_check;
+mod holds;
 mod image_files;
 mod image_gc;
 mod image_inspect;
@@ -54,6 +55,7 @@ pub mod registry;
 mod secret_variables;
 mod standalone;
 mod state;
+mod stop_events;
 mod support;
 mod task_entry;
 mod volume;
@@ -76,17 +78,18 @@ use crate::engine::container_files::TaskFiles;
 use crate::engine::data_dirs::DataDirs;
 use crate::engine::docker_setup::SetupRecord;
 use crate::engine::health_check::CheckError;
+use crate::engine::holds::Holds;
 use crate::engine::pulled_images::PulledImages;
 use crate::engine::registry::pull_backoff::Pauses;
 use crate::engine::registry::{Failure, RegistryConfig};
-use crate::engine::task_entry::Entry;
+use crate::engine::task_entry::{Entry, Stopper};
 use crate::log::LogRotation;
 use crate::process::{held_listeners, open_ports, own_listeners};
 use crate::shim::Clock;
 use crate::task_table::{TaskEntry, TaskTable};
 use crate::{
-    Exit, ExitReason, LogLines, LogQuery, Port, Runtime, RuntimeError, StopPolicy, TaskAccess,
-    TaskLaunch, TaskObservation, VolumeStorage,
+    Exit, ExitReason, Hold, LogLines, LogQuery, Port, Runtime, RuntimeError, StopPolicy,
+    TaskAccess, TaskLaunch, TaskObservation, VolumeStorage,
 };
 use async_trait::async_trait;
 use bollard::errors::Error;
@@ -113,6 +116,8 @@ pub const RUNTIME: &str = "weft";
 
 /// The file with the engine's directories, next to [`EngineConfig::record`].
 const DATA_DIRS: &str = "engine-dirs.json";
+/// The file with the containers that were stopped through Weft's socket, in the same place.
+const HOLDS: &str = "stopped-containers.json";
 
 /// Timeout for the engine to report the exit of a killed container.
 const KILL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -160,6 +165,7 @@ struct Shared {
     tasks: TaskTable<Entry>,
     pulled: PulledImages,
     data_dirs: DataDirs,
+    holds: Holds,
     pauses: Mutex<Pauses>,
     images: ImageLink,
     pull_turns: cluster_images::PullTurns,
@@ -196,6 +202,7 @@ impl EngineRuntime {
             tasks: TaskTable::new(),
             pulled: PulledImages::open(config.images.clone()),
             data_dirs: DataDirs::open(config.record.with_file_name(DATA_DIRS)),
+            holds: Holds::open(config.record.with_file_name(HOLDS)),
             pauses: Mutex::default(),
             images: ImageLink::default(),
             pull_turns: cluster_images::PullTurns::default(),
@@ -306,6 +313,7 @@ impl Shared {
                 image_port: None,
                 observation,
                 outcome: None,
+                stopper: None,
             };
             self.tasks.insert(task, entry);
         }
@@ -386,7 +394,9 @@ impl Runtime for EngineRuntime {
     async fn start(&self, task: TaskId) -> Result<TaskObservation, RuntimeError> {
         let shared = &self.shared;
         let client = Mutex::new(shared.tasks.wait_for_client(task).await?);
-        if shared.tasks.begin_start(task)? {
+        // It may have been stopped once more while its start waited for its data.
+        let is_held = shared.hold_of(task).and_then(Hold::until).is_some();
+        if !is_held && shared.tasks.begin_start(task)? {
             let container = shared.tasks.get(task)?.container;
             let seen = match self.engine(task).await {
                 Ok(engine) => {
@@ -400,6 +410,13 @@ impl Runtime for EngineRuntime {
                 Err(error) => Err(error),
             };
             match seen {
+                // It has run before, and a new container may well start.
+                Ok(TaskObservation::Exited(Exit { reason: ExitReason::NotStarted(_), .. }))
+                    if shared.holds.stopped_run(task).is_some() =>
+                {
+                    warn!(%task, "a stopped container does not start again; ending its task");
+                    shared.set(task, TaskObservation::Exited(shared.stopped()));
+                }
                 Ok(seen) => shared.set(task, seen),
                 Err(error) => {
                     shared.tasks.set(task, TaskObservation::Prepared);
@@ -422,9 +439,15 @@ impl Runtime for EngineRuntime {
             preparation.cancel.cancel();
             return Ok(shared.not_started("it was stopped before it started".to_owned()));
         }
+        let was_stopped = shared.holds.forget(task);
+        shared.tasks.set_stopper(task, Stopper::Cluster);
         let entry = shared.tasks.get(task)?;
         match entry.observation {
             TaskObservation::Exited(_) => return Ok(entry.observation),
+            TaskObservation::Prepared if was_stopped => {
+                shared.set(task, TaskObservation::Exited(shared.stopped()));
+                return Ok(shared.tasks.get(task)?.observation);
+            }
             TaskObservation::Prepared => {
                 let why = "it was stopped before it started".to_owned();
                 shared.set(task, shared.not_started(why));
@@ -465,6 +488,7 @@ impl Runtime for EngineRuntime {
             path: shared.config.files_dir.clone(),
             source,
         })?;
+        shared.holds.forget(task);
         shared.tasks.remove(task);
         Ok(())
     }
@@ -500,6 +524,10 @@ impl Runtime for EngineRuntime {
 
     fn has_vanished(&self, task: TaskId) -> bool {
         self.shared.vanished.lock().contains(&task)
+    }
+
+    fn hold(&self, task: TaskId) -> Option<Hold> {
+        self.shared.hold_of(task)
     }
 
     fn predates_boot(&self, task: TaskId) -> bool {

@@ -27,8 +27,8 @@ const RUNC: &str = "runc";
 
 /// Marks the refusal of a start by hand. The engine records nothing of it but this program's output.
 pub(super) const REFUSAL_CODE: &str = "[manual-start]";
-const REFUSAL: &str = "the container of a task is started only once, by the cluster: use \"weft service \
-                       restart\" [manual-start]";
+const REFUSAL: &str = "only the cluster starts the container of a task: stop and start it through Weft's \
+                       Docker socket, or use \"weft service restart\" [manual-start]";
 
 /// Runs the subcommand with the arguments of an OCI runtime. Returns only on failure.
 pub fn main(args: impl Iterator<Item = OsString>) -> ExitCode {

@@ -12,9 +12,6 @@ use weft_proto::spec::HealthCheck;
 /// The highest number of a terminating signal. The engine reports 128 plus the number.
 const LAST_SIGNAL: i64 = 31;
 
-/// Why a task ended whose own exit the engine has overwritten.
-pub(super) const RESTARTED: &str = "its container was restarted by hand";
-
 /// Checks whether a running container is not in the run that is `known`: it was started again.
 pub(super) fn is_second_run(known: &TaskObservation, seen: &TaskObservation) -> bool {
     let TaskObservation::Running { pid, started_at } = seen else {
@@ -54,7 +51,7 @@ fn exit(state: &ContainerState) -> Exit {
         reason: match (started, code - 128) {
             (None, _) if !error.is_empty() => ExitReason::NotStarted(error.to_owned()),
             // Docker records the failed start in place of the exit.
-            (Some(_), _) if error.contains(REFUSAL_CODE) => ExitReason::Lost(RESTARTED.to_owned()),
+            (Some(_), _) if error.contains(REFUSAL_CODE) => ExitReason::Stopped,
             (_, signal @ 1..=LAST_SIGNAL) => {
                 ExitReason::Signal(i32::try_from(signal).unwrap_or_default())
             }
@@ -116,6 +113,12 @@ mod tests {
         assert_eq!(reason(&ended(0)), ExitReason::Code(0));
         assert_eq!(reason(&ended(137)), ExitReason::Signal(9));
         assert_eq!(reason(&ended(255)), ExitReason::Code(255));
+    }
+
+    #[test]
+    fn a_refused_start_shows_that_the_container_was_stopped() {
+        let state = ContainerState { error: Some(format!("weft: {REFUSAL_CODE}")), ..ended(128) };
+        assert_eq!(reason(&state), ExitReason::Stopped);
     }
 
     #[test]

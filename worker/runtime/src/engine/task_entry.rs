@@ -3,8 +3,9 @@
 //! While the engine is unresponsive, its containers keep their last known state.
 
 use crate::task_table::{TaskEntry, TaskTable};
-use crate::{Exit, RuntimeError, TaskLaunch, TaskObservation};
+use crate::{Exit, ExitReason, RuntimeError, TaskLaunch, TaskObservation};
 use std::sync::Arc;
+use std::time::SystemTime;
 use weft_proto::TaskId;
 use weft_proto::access::AttachedStreams;
 use weft_proto::spec::HealthCheck;
@@ -24,6 +25,16 @@ pub(super) struct Entry {
     pub(super) observation: TaskObservation,
     /// Set while the runtime stops the container of its own accord: the exit to report then.
     pub(super) outcome: Option<Exit>,
+    /// Who has first asked its current run to stop.
+    pub(super) stopper: Option<Stopper>,
+}
+
+/// Who stops a container.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Stopper {
+    Cluster,
+    /// Any other client of the engine.
+    User,
 }
 
 impl TaskEntry for Entry {
@@ -35,7 +46,14 @@ impl TaskEntry for Entry {
         self.launch.as_ref()?.attached
     }
 
-    fn set_observation(&mut self, observation: TaskObservation) {
+    fn set_observation(&mut self, mut observation: TaskObservation) {
+        // The client of a `weft run` gets the command's own exit code.
+        if let TaskObservation::Exited(exit) = &mut observation
+            && self.stopper == Some(Stopper::User)
+            && self.attached().is_none()
+        {
+            exit.reason = ExitReason::Stopped;
+        }
         let outcome = self.outcome.take_if(|_| observation.exit().is_some());
         self.observation = outcome.map_or(observation, TaskObservation::Exited);
     }
@@ -54,6 +72,28 @@ impl TaskTable<Entry> {
     /// Sets the exit that a running task reports, however its container exits.
     pub(super) fn set_outcome(&self, task: TaskId, exit: Exit) {
         let _ = self.with_entry(task, |entry| entry.outcome = Some(exit));
+    }
+
+    /// Notes who stops a task, unless somebody else already does.
+    pub(super) fn set_stopper(&self, task: TaskId, stopper: Stopper) {
+        let _ = self.with_entry(task, |entry| entry.stopper = entry.stopper.or(Some(stopper)));
+    }
+
+    /// Shows a task as prepared again, if it is still in the `run` that has ended under a hold. Returns
+    /// true if it was.
+    pub(super) fn set_held(&self, task: TaskId, run: SystemTime) -> bool {
+        let changed = self.with_entry(task, |entry| {
+            let is_in_run = matches!(
+                entry.observation,
+                TaskObservation::Running { started_at, .. } if started_at == run
+            );
+            if is_in_run {
+                (entry.observation, entry.stopper) = (TaskObservation::Prepared, None);
+            }
+            is_in_run
+        });
+        self.notify();
+        changed.unwrap_or(false)
     }
 
     /// Shows a task as running although it has ended, so that no successor starts next to it. It

@@ -10,7 +10,8 @@ use crate::engine::container_config::{NODE_LABEL, TASK_LABEL};
 use crate::engine::container_files::RunningRecord;
 use crate::engine::docker_setup::Setup;
 use crate::engine::image_inspect::inspect_image;
-use crate::engine::state::{RESTARTED, health_check, is_second_run};
+use crate::engine::state::{health_check, is_second_run};
+use crate::engine::stop_events::{self, STOP_EVENTS};
 use crate::engine::task_entry::Entry;
 use crate::engine::{Shared, dead_socket_stop, docker_setup};
 use crate::log::parse_time;
@@ -121,7 +122,7 @@ async fn follow_engine(shared: &Shared, engine: &Engine, setup: Setup) -> Error 
         engine.docker.events(Some(options)).chain(stream::once(async { Err(closed()) })).boxed()
     };
     let mut events = stream::select(
-        subscribe("container", &[&label], &EVENTS),
+        subscribe("container", &[&label], &[&EVENTS[..], &STOP_EVENTS[..]].concat()),
         subscribe("volume", &[], &VOLUME_EVENTS),
     );
     if let Err(error) = sync(shared, engine, &label).await {
@@ -148,6 +149,9 @@ async fn follow_engine(shared: &Shared, engine: &Engine, setup: Setup) -> Error 
                 shared.tasks.notify();
             }
             continue;
+        }
+        if STOP_EVENTS.contains(&action) {
+            stop_events::note(shared, engine, &event).await;
         }
         // Each health check is an event, too.
         if !EVENTS.contains(&action) {
@@ -217,12 +221,16 @@ async fn refresh(shared: &Shared, engine: &Engine, container: &str) -> Result<()
 }
 
 /// Marks a task as exited when its container was removed externally. A task that was only prepared
-/// is prepared again.
+/// is prepared again, and one that was held is replaced.
 fn removed(shared: &Shared, container: &str) {
     for task in shared.tasks.ids() {
         match shared.tasks.get(task) {
             Ok(entry) if entry.container != container => {}
             Ok(entry) if entry.observation == TaskObservation::Prepared => {
+                if shared.holds.stopped_run(task).is_some() {
+                    shared.set(task, TaskObservation::Exited(shared.stopped()));
+                    continue;
+                }
                 if let Err(error) = shared.files.remove(task) {
                     warn!(%task, %error, "cannot remove the files of a removed container");
                 }
@@ -243,11 +251,18 @@ async fn update(
         return Ok(());
     };
     let seen = observe(&found).await;
+    let runs = matches!(seen, TaskObservation::Running { .. });
+    let held_run =
+        shared.holds.stopped_run(task).filter(|run| !runs && started_at(&found) == Some(*run));
     let Ok(entry) = shared.tasks.get(task) else {
         shared.record_running(task, &seen);
         let launch = shared.files.launch(task).map(Arc::new);
         let observation = match launch {
             Some(_) => shared.masked(task, seen),
+            // Its exit code was the answer to a stop.
+            None if held_run.is_some() => {
+                after_reboot(TaskObservation::Prepared, (shared.config.now)())
+            }
             None => after_reboot(seen, (shared.config.now)()),
         };
         let entry = Entry {
@@ -257,16 +272,16 @@ async fn update(
             image_port: None,
             observation,
             outcome: None,
+            stopper: None,
         };
         shared.tasks.insert(task, entry);
         return Ok(());
     };
     // An earlier daemon recorded its name only.
     shared.tasks.set_container_id(task, id.clone());
-    let runs = matches!(seen, TaskObservation::Running { .. });
     if is_second_run(&entry.observation, &seen) || (runs && entry.outcome.is_some()) {
         warn!(%task, container = id, "killing the container of a task that has ended");
-        shared.tasks.set_running_again(task, seen, shared.lost(RESTARTED));
+        shared.tasks.set_running_again(task, seen, shared.stopped());
         return kill(engine, &id, "SIGKILL").await;
     }
     shared.record_running(task, &seen);
@@ -274,13 +289,20 @@ async fn update(
         let health = image_health(shared, engine, found.image.as_deref()).await?;
         shared.tasks.set_health(task, health);
     }
+    // Without its files, the container could not start again.
+    if let Some(run) = held_run.filter(|_| entry.launch.is_some() && entry.outcome.is_none()) {
+        if shared.tasks.set_held(task, run) {
+            shared.files.clear_running(task);
+        }
+        return Ok(());
+    }
     match (&entry.observation, seen) {
         // The call that is starting it has newer information.
         (TaskObservation::Starting, TaskObservation::Prepared) => {}
         // Podman resets a container before it restarts it. As prepared, it would be started again.
         (TaskObservation::Running { .. }, TaskObservation::Prepared) => {
-            if has_started(&found) {
-                shared.set(task, TaskObservation::Exited(shared.lost(RESTARTED)));
+            if started_at(&found).is_some() {
+                shared.set(task, TaskObservation::Exited(shared.stopped()));
             }
         }
         (_, seen) => shared.set(task, seen),
@@ -288,8 +310,8 @@ async fn update(
     Ok(())
 }
 
-fn has_started(found: &ContainerInspectResponse) -> bool {
-    found.state.as_ref().and_then(|state| parse_time(state.started_at.as_deref()?)).is_some()
+fn started_at(found: &ContainerInspectResponse) -> Option<SystemTime> {
+    parse_time(found.state.as_ref()?.started_at.as_deref()?)
 }
 
 /// Returns the state of a container whose files and process were lost in a reboot. Only a
@@ -359,6 +381,11 @@ impl Shared {
                 self.set(task, TaskObservation::Exited(self.lost(why)));
             }
         }
+    }
+
+    /// The exit of a task whose container somebody else has stopped.
+    pub(super) fn stopped(&self) -> Exit {
+        Exit { reason: ExitReason::Stopped, oom_killed: false, at: (self.config.now)() }
     }
 
     /// The exit of a task whose own result is unknown.

@@ -3,7 +3,7 @@ use crate::engine::container_files::{PERMIT, StartGuard, TaskFiles};
 use crate::engine::fake_engine::{FakeEngine, launch};
 use crate::engine::{EngineRuntime, client};
 use crate::fixture::task_id;
-use crate::{Runtime, RuntimeError};
+use crate::{Hold, Runtime, RuntimeError, StopPolicy};
 use serde_json::{Value, json};
 
 /// Writes a task's files as an earlier daemon left them. With a PID, the task was running.
@@ -141,8 +141,7 @@ async fn a_container_that_was_pruned_is_not_created_again_by_its_start() {
 
 #[tokio::test]
 async fn a_container_that_runs_again_is_killed_and_counts_as_running_until_then() {
-    let restarted = ExitReason::Lost(RESTARTED.to_owned());
-    for (first, expected) in [("exited", ExitReason::Code(0)), ("running", restarted)] {
+    for (first, expected) in [("exited", ExitReason::Code(0)), ("running", ExitReason::Stopped)] {
         let (engine, runtime) = prepared().await;
         after_event(&engine, &runtime, container(first, 7, 0)).await;
         after_event(&engine, &runtime, container(first, 7, 0)).await;
@@ -161,6 +160,83 @@ async fn a_container_that_has_run_is_never_prepared_again() {
     after_event(&engine, &runtime, container("running", 7, 0)).await;
     let seen = after_event(&engine, &runtime, container("created", 7, 0)).await;
     assert!(seen.exit().is_some(), "{seen:?}");
+}
+
+/// Returns a task whose container was stopped under a hold, and has exited with 0.
+async fn held() -> (FakeEngine, EngineRuntime) {
+    let (engine, runtime) = prepared().await;
+    after_event(&engine, &runtime, container("running", 7, 0)).await;
+    runtime.begin_hold(task_id(1)).await.unwrap();
+    let seen = after_event(&engine, &runtime, container("exited", 7, 0)).await;
+    assert_eq!(seen, TaskObservation::Prepared);
+    (engine, runtime)
+}
+
+#[tokio::test]
+async fn a_held_container_outlasts_the_daemon_and_runs_again_once_it_is_released() {
+    let (engine, runtime) = held().await;
+    drop(runtime);
+    engine.respond("GET /containers/web.1.id/json", 200, container("exited", 7, 0));
+    let runtime = engine.runtime();
+    client::wait_until_responsive(&runtime.shared.state).await;
+    assert_eq!(runtime.start(task_id(1)).await.unwrap(), TaskObservation::Prepared);
+    assert!(!engine.calls().contains(&START.to_owned()));
+
+    runtime.release_hold(task_id(1));
+    engine.respond(INSPECT, 200, container("running", 8, 0));
+    let running = runtime.start(task_id(1)).await.unwrap();
+    assert!(matches!(running, TaskObservation::Running { pid: 8, .. }), "{running:?}");
+    let late = after_event(&engine, &runtime, container("exited", 7, 0)).await;
+    assert_eq!(late, running, "that was the end of the first run");
+    let seen = after_event(&engine, &runtime, container("exited", 8, 0)).await;
+    assert_eq!(reason(&seen), Some(&ExitReason::Code(0)));
+}
+
+#[tokio::test]
+async fn a_hold_ends_after_an_hour() {
+    let (_engine, runtime) = held().await;
+    let end = (runtime.shared.config.now)() + Duration::from_secs(3600);
+    assert!(!runtime.shared.holds.expire(end - Duration::from_secs(1)));
+    assert_eq!(runtime.hold(task_id(1)), Some(Hold::Until(end)));
+    assert!(runtime.shared.holds.expire(end));
+    assert_eq!(runtime.hold(task_id(1)), None);
+}
+
+#[tokio::test]
+async fn a_held_task_that_cannot_run_again_has_neither_completed_nor_failed() {
+    let (_engine, runtime) = held().await;
+    let policy = StopPolicy { signal: 15, grace: Duration::ZERO };
+    let seen = runtime.stop(task_id(1), policy).await.unwrap();
+    assert_eq!(reason(&seen), Some(&ExitReason::Stopped));
+
+    let (_engine, runtime) = held().await;
+    removed(&runtime.shared, "c1");
+    assert_eq!(reason(&runtime.observe()[&task_id(1)]), Some(&ExitReason::Stopped));
+
+    let (engine, runtime) = held().await;
+    drop(runtime);
+    std::fs::remove_dir_all(engine.files()).unwrap();
+    let seen = after_event(&engine, &engine.runtime(), container("exited", 7, 0)).await;
+    assert_eq!(reason(&seen), Some(&ExitReason::Rebooted));
+}
+
+#[tokio::test]
+async fn an_exit_after_a_stop_through_the_engine_is_no_completion() {
+    for (action, signal, expected) in [
+        ("kill", "15", ExitReason::Stopped),
+        ("stop", "", ExitReason::Stopped),
+        ("kill", "1", ExitReason::Code(0)),
+    ] {
+        let (engine, runtime) = prepared().await;
+        after_event(&engine, &runtime, container("running", 7, 0)).await;
+        let actor = json!({ "Attributes": { TASK_LABEL: task_id(1), "signal": signal } });
+        let event = json!({ "Action": action, "Actor": actor, "timeNano": i64::MAX });
+        let connection = client::wait_until_responsive(&runtime.shared.state).await;
+        let event = serde_json::from_value(event).unwrap();
+        stop_events::note(&runtime.shared, &connection, &event).await;
+        let seen = after_event(&engine, &runtime, container("exited", 7, 0)).await;
+        assert_eq!(reason(&seen), Some(&expected), "{action} {signal}");
+    }
 }
 
 #[test]

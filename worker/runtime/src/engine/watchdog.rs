@@ -1,5 +1,5 @@
 //! Finds out what a hung engine does not report: that it or its disk hangs, and that containers have
-//! exited.
+//! exited. Its rounds also end the holds whose time is up.
 
 use crate::TaskObservation;
 use crate::engine::client::{EngineKind, EngineState};
@@ -122,6 +122,9 @@ pub(super) async fn follow(shared: Arc<Shared>) {
         let vanished: BTreeSet<TaskId> =
             watched.iter().filter(|(_, it)| is_due(it)).map(|(id, _)| *id).collect();
         if std::mem::replace(&mut *shared.vanished.lock(), vanished.clone()) != vanished {
+            shared.tasks.notify();
+        }
+        if shared.holds.expire((shared.config.now)()) {
             shared.tasks.notify();
         }
         disk.next_round(&shared, round).await;

@@ -1,6 +1,8 @@
 //! Services that are stopped, changed in the meantime, and started again.
 
 use crate::orchestrator::tests::world::World;
+use weft_proto::reason::TaskReason;
+use weft_proto::task_state::TaskState;
 
 fn world(commands: &[&str]) -> World {
     let mut world = World::new(false);
@@ -77,4 +79,30 @@ fn restarted_job_continues_with_its_incomplete_slots() {
     let keeps_image = after(&mut world, &commands, "sum");
     let (first, _) = keeps_image.split_once('\n').unwrap_or((&keeps_image, ""));
     assert_eq!(first, "sum (replicated-job): 1 run, 2 wanted, 1 completed");
+}
+
+#[test]
+fn a_task_whose_container_was_stopped_is_replaced_whatever_its_restart_condition() {
+    for condition in ["any", "on-failure", "none"] {
+        let mut world = world(&[&format!("service web replicas=1 condition={condition}")]);
+        let stopped = world.tasks()[0].id;
+        world.set(stopped, |task| {
+            task.status.state = TaskState::Orphaned;
+            task.status.reason = Some(TaskReason::Stopped);
+        });
+        let status = after(&mut world, &["tick 1m"], "web");
+        assert!(status.contains("1 run, 1 wanted"), "{condition}: {status}");
+    }
+}
+
+#[test]
+fn a_held_task_keeps_its_slot_but_does_not_count_as_running() {
+    let mut world = world(&["service web replicas=1"]);
+    let held = world.tasks()[0].id;
+    world.set(held, |task| task.status.reason = Some(TaskReason::Stopped));
+    let status = after(&mut world, &["tick 1m"], "web");
+    assert!(status.contains("0 run, 1 wanted"), "{status}");
+    assert_eq!(world.tasks().len(), 1);
+    let status = after(&mut world, &["update web force", "tick 1m"], "web");
+    assert!(status.contains("1 run, 1 wanted"), "{status}");
 }
