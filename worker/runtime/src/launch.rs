@@ -9,6 +9,7 @@ use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 use weft_proto::TaskId;
 use weft_proto::access::AttachedStreams;
+use weft_proto::object::NestedVolumes;
 use weft_proto::spec::secret_variable::{ExpandError, SecretVariables};
 
 /// Maximum length of a host name in Linux (`__NEW_UTS_LEN`).
@@ -141,6 +142,7 @@ impl TaskLaunch {
             container.logins.clear();
             container.service = None;
             container.data_check = None;
+            container.nested_volumes = NestedVolumes::default();
         }
         stored
     }
