@@ -3,8 +3,9 @@
 
 use crate::label::KnownLabel;
 use crate::migrate::Generation;
-use crate::object::{Allowance, Cluster, NestedVolumes, Object, ReleaseStep, Service};
+use crate::object::{Allowance, Cluster, NestedVolumes, Object, ReleaseStep, Service, TaskStatus};
 use crate::protocol::ProtocolVersion;
+use crate::reason::TaskReason;
 use crate::spec::{FileRef, KeptLabel, ServiceSpec, TaskSpec};
 use crate::{Name, wire};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
@@ -114,6 +115,13 @@ pub fn mirror_labels(service: &mut Service, old: Option<&ServiceSpec>) {
     } else if has(KeptLabel::RoutesFromLabels, &service.spec) {
         service.generation = service.generation.min(Generation::SECOND);
     }
+}
+
+/// Drops the reason of a status while a manager of 0.6.0, which could not read it, may have to store it.
+/// A node holds a stopped task, and withdraws it from load balancing, without the managers.
+pub fn storable_status(mut status: TaskStatus, is_finalized: bool) -> TaskStatus {
+    status.reason = status.reason.filter(|reason| is_finalized || *reason != TaskReason::Stopped);
+    status
 }
 
 /// A client of 0.6.0 has asked for a behavior that no longer exists.

@@ -3,8 +3,8 @@
 use super::Reconciler;
 use crate::observed::TaskReport;
 use crate::task::{
-    Job, Sharing, TaskHealth, TaskStep, TaskView, add_hosts, launch, missing_file, next_step,
-    rejected, set_dns_options, slow_start_message,
+    Job, Sharing, TaskHealth, TaskStep, TaskView, add_hosts, held_status, launch, missing_file,
+    next_step, rejected, set_dns_options, slow_start_message,
 };
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -18,7 +18,7 @@ use weft_proto::reason::TaskReason;
 use weft_proto::spec::FileRef;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Clock;
-use weft_runtime::{Runtime, TaskLaunch, TaskObservation};
+use weft_runtime::{Hold, Runtime, TaskLaunch, TaskObservation};
 use weft_worker_network::dataplane::Network;
 use weft_worker_network::dns::ResolvConf;
 use weft_worker_network::task_files;
@@ -64,6 +64,7 @@ impl<N: Network> Reconciler<N> {
                 abandoned: is_abandoned(&*self.config.runtime, task),
                 vanished: self.config.runtime.has_vanished(task.id),
                 exit_reported: record.exit_reported,
+                held: self.config.runtime.hold(task.id).and_then(Hold::until).is_some(),
                 failure: self.controller.start_failure(task.id),
                 now: self.config.clock.timestamp(),
             });
@@ -116,6 +117,16 @@ impl<N: Network> Reconciler<N> {
                 }
             }
         }
+    }
+
+    /// Takes a prepared task that has run before back to its start, so that it has to become ready again.
+    /// Returns the report of its hold.
+    pub(super) fn note_stop(&mut self, task: &Task) -> Option<TaskReport> {
+        let record = self.tasks.get_mut(&task.id).filter(|it| !it.reported.is_terminal())?;
+        record.reported = record.reported.min(TaskState::Starting);
+        let until = self.config.runtime.hold(task.id)?.until()?;
+        let status = held_status(task, until, self.config.clock.timestamp())?;
+        Some(TaskReport { task: task.id, status })
     }
 
     /// Prepares a task, and starts it unless it waits for the one that it replaces. Returns a report if

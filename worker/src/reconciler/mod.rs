@@ -249,6 +249,9 @@ impl<N: Network> Reconciler<N> {
         let (joiners, others): (Vec<_>, Vec<_>) =
             desired.tasks.values().partition(|task| task.network_task.is_some());
         for task in others.into_iter().chain(joiners) {
+            if seen.get(&task.id) == Some(&TaskObservation::Prepared) {
+                reports.extend(self.note_stop(task));
+            }
             let sharing = Neighbors { desired, seen, records: &self.tasks }.sharing(task);
             let networks = networks.filter(|_| !held.blocks(task));
             let netns = networks.and_then(|it| it.tasks.get(&task.network_task.unwrap_or(task.id)));
@@ -289,8 +292,11 @@ impl<N: Network> Reconciler<N> {
 
     /// Starts health checks of running tasks, and then checks of their ports.
     fn check(&mut self, desired: &Desired, seen: &BTreeMap<TaskId, TaskObservation>) {
-        self.health_checker.retain(|task| seen.contains_key(&task));
-        self.port_readiness.retain(|task| seen.contains_key(&task));
+        // A container that was stopped under a hold is checked anew.
+        let has_started =
+            |task: TaskId| seen.get(&task).is_some_and(|it| *it != TaskObservation::Prepared);
+        self.health_checker.retain(has_started);
+        self.port_readiness.retain(has_started);
         let (now, at) = (Instant::now(), self.config.clock.timestamp());
         for task in desired.tasks.values() {
             let Some(TaskObservation::Running { started_at, .. }) = seen.get(&task.id) else {

@@ -12,6 +12,8 @@ pub(super) struct TaskRecord {
     pub(super) reported: TaskState,
     /// The state that the cluster has shown last.
     shown: TaskState,
+    /// The cluster has shown it as held last.
+    shown_as_held: bool,
     pub(super) stop: StopPolicy,
     pub(super) network_failing_since: Option<Instant>,
     /// When the task was first due to stop.
@@ -33,6 +35,7 @@ impl TaskRecord {
         TaskRecord {
             reported: task.status.state,
             shown: task.status.state,
+            shown_as_held: false,
             stop: stop_policy(task),
             network_failing_since: None,
             stopping_since: None,
@@ -71,6 +74,11 @@ impl TaskRecord {
         // Only when it is news, since a task that restarts in place goes through its states again.
         if std::mem::replace(&mut self.shown, task.status.state) != self.shown {
             self.reported = self.reported.max(task.status.state);
+        }
+        // The cluster may hear of a hold when that is over, and then has to hear again that the task runs.
+        let was_held = std::mem::replace(&mut self.shown_as_held, task.status.is_held());
+        if self.shown_as_held && !was_held && self.reported == TaskState::Running {
+            self.reported = TaskState::Starting;
         }
         self.stop = stop_policy(task);
         self.stopping_since = match task.desired {

@@ -1,3 +1,5 @@
+mod holds;
+
 use super::*;
 use crate::fixture::{desired, node_facts, task, task_id};
 use crate::task::stop_policy;

@@ -5,6 +5,7 @@
 use crate::orchestrator::slot_history::SlotHistory;
 use std::time::Duration;
 use weft_proto::object::Task;
+use weft_proto::reason::TaskReason;
 use weft_proto::spec::{RestartCondition, RestartPolicy};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
@@ -41,7 +42,8 @@ fn lost_while_waiting(ended: &Task) -> bool {
 
 fn wanted(ended: &Task) -> bool {
     match ended.spec.restart.condition {
-        RestartCondition::None => false,
+        // The condition is about the program, which has not ended by itself.
+        RestartCondition::None => ended.status.reason == Some(TaskReason::Stopped),
         RestartCondition::OnFailure => ended.status.state != TaskState::Complete,
         RestartCondition::Any => true,
     }
