@@ -1,5 +1,6 @@
 //! Tests scenarios as golden scripts (`../scripts/*.script`), and in code where that is simpler.
 
+mod calendar;
 mod commands;
 mod incremental;
 mod large_services;
