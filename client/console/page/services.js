@@ -73,7 +73,7 @@ function status(service, spec, tasks) {
     facts([
       ['Runs', h(service.runs.length > LONG_COMMAND ? 'code.long' : 'code', {}, service.runs)],
       ['In use', spec?.in_use.length > 0 && h('ul', {}, spec.in_use.map((note) => h('li', {}, withoutPasswords(note))))],
-      ['Mode', service.schedule ? `${service.mode}, at ${service.schedule} (UTC)` : service.mode],
+      ['Mode', service.schedule ? `${service.mode}, at ${service.schedule}${service.schedule.includes('TZ=') ? '' : ' (UTC)'}` : service.mode],
       ['Last run', service.last_run > 0 && time(service.last_run)],
       ['Next run', service.next_run > 0 && `${clock(service.next_run)} (in ${duration(service.next_run - now())})`],
       ['Stack', stackLink(service.stack)],

@@ -1,6 +1,7 @@
 //! Parses cron schedules of jobs.
 
 use super::cron_dialect;
+use super::cron_zone::{self, Zone};
 use crate::time::Timestamp;
 use chrono::{DateTime, Utc};
 use croner::Cron;
@@ -10,12 +11,13 @@ use std::fmt;
 use std::str::FromStr;
 
 /// A cron expression of five fields (minute, hour, day of month, month, day of week), or one of
-/// `@hourly`, `@daily`, `@weekly`, `@monthly`, `@yearly`. In UTC, since managers in different time
-/// zones must agree.
+/// `@hourly`, `@daily`, `@weekly`, `@monthly`, `@yearly`. It is in UTC, unless it begins with a
+/// time zone, as in `CRON_TZ=Europe/Paris 30 4 * * *`.
 #[derive(Clone, Debug)]
 pub struct Schedule {
     text: String,
     cron: Cron,
+    zone: Option<Zone>,
 }
 
 /// Error of parsing a cron schedule.
@@ -33,6 +35,12 @@ pub enum ParseScheduleError {
         /// Reason.
         why: String,
     },
+    /// A time zone that does not exist.
+    #[error(
+        "unknown time zone {0:?}: write a name of the IANA database, like \"CRON_TZ=Europe/Paris 30 \
+         4 * * *\""
+    )]
+    Zone(String),
     /// A date that does not exist.
     #[error("schedule {0:?} never matches: no such date exists")]
     Never(String),
@@ -54,15 +62,38 @@ impl Schedule {
     /// Checks that it has the usual five fields, or a name like `@daily`. Earlier releases also
     /// accepted leading seconds and a trailing year.
     pub fn has_five_fields(&self) -> bool {
-        self.text.starts_with('@') || self.text.split_whitespace().count() == 5
+        has_five_fields(cron_zone::split(&self.text).1)
+    }
+
+    /// Checks whether the text of a schedule begins with a time zone.
+    pub fn names_zone(text: &str) -> bool {
+        cron_zone::split(text).0.is_some()
+    }
+
+    /// Checks whether it has a time zone.
+    pub fn has_zone(&self) -> bool {
+        self.zone.is_some()
     }
 
     /// The next scheduled time after `now`; `None` if there is none.
     pub fn next_after(&self, now: Timestamp) -> Option<Timestamp> {
-        let now: DateTime<Utc> = DateTime::from_timestamp_millis(now.as_millis())?;
-        let next = self.cron.find_next_occurrence(&now, false).ok()?;
-        Some(Timestamp::from_millis(next.timestamp_millis()))
+        let now = now.as_millis().div_euclid(1_000);
+        let next = match &self.zone {
+            Some(zone) => zone.next_after(now, |shown| self.next_match(shown)),
+            None => self.next_match(now),
+        };
+        Some(Timestamp::from_millis(next? * 1_000))
     }
+
+    /// The next match of the expression on a clock that never jumps, in seconds.
+    fn next_match(&self, after: i64) -> Option<i64> {
+        let after: DateTime<Utc> = DateTime::from_timestamp(after, 0)?;
+        Some(self.cron.find_next_occurrence(&after, false).ok()?.timestamp())
+    }
+}
+
+fn has_five_fields(expression: &str) -> bool {
+    expression.starts_with('@') || expression.split_whitespace().count() == 5
 }
 
 impl FromStr for Schedule {
@@ -76,16 +107,24 @@ impl FromStr for Schedule {
         if text.len() > MAX_TEXT {
             return Err(wrong(format!("it is longer than {MAX_TEXT} bytes")));
         }
+        let (zone, expression) = cron_zone::split(text);
+        let find = |name: &str| {
+            Zone::find(name, expression).ok_or_else(|| ParseScheduleError::Zone(name.to_owned()))
+        };
+        let zone = zone.map(find).transpose()?;
+        // Only stored schedules have more fields, and none of those has a zone.
+        let cron =
+            parse(&as_cron(expression)).filter(|_| zone.is_none() || has_five_fields(expression));
         // The parser's own error names no field, or mentions seven, which it also accepts.
-        let cron: Cron = parse(&as_cron(text)).ok_or_else(|| {
-            wrong(match text.split_whitespace().count() {
-                1 if text.starts_with('@') => "there is no such name".to_owned(),
-                5 => invalid_field(text),
+        let cron = cron.ok_or_else(|| {
+            wrong(match expression.split_whitespace().count() {
+                1 if expression.starts_with('@') => "there is no such name".to_owned(),
+                5 => invalid_field(expression),
                 fields => format!("it has {fields} of five fields"),
             })
         })?;
-        let schedule = Schedule { text: text.to_owned(), cron };
-        match schedule.next_after(Timestamp::from_millis(0)) {
+        let schedule = Schedule { text: text.to_owned(), cron, zone };
+        match schedule.next_match(0) {
             Some(_) => Ok(schedule),
             None => Err(ParseScheduleError::Never(text.to_owned())),
         }
@@ -173,6 +212,56 @@ mod tests {
         assert_eq!(next("0 0 * * MON", 0), 4 * day);
         assert_eq!(next("0 0 3 * MON", 0), 2 * day, "the third, or a Monday");
         assert_eq!(next("0 0 */3 * MON", 0), 18 * day, "the 19th was both");
+    }
+
+    /// Returns the next three times after one in UTC, without their year.
+    fn next_three(text: &str, now: &str) -> Vec<String> {
+        let now = DateTime::parse_from_rfc3339(now).unwrap().timestamp_millis();
+        let times = std::iter::successors(Some(now), |now| Some(next(text, *now)));
+        times
+            .skip(1)
+            .take(3)
+            .map(|at| Timestamp::from_millis(at).rfc3339()[5..16].to_owned())
+            .collect()
+    }
+
+    #[test]
+    fn a_fixed_time_runs_once_in_the_skipped_and_the_repeated_hour() {
+        // Paris goes from 02:00 to 03:00 on 29 March, and from 03:00 to 02:00 on 25 October.
+        let nightly = |now| next_three("CRON_TZ=Europe/Paris 30 2 * * *", now);
+        assert_eq!(nightly("2026-03-28T00:00:00Z"), ["03-28T01:30", "03-29T01:00", "03-30T00:30"]);
+        assert_eq!(nightly("2026-10-24T00:00:00Z"), ["10-24T00:30", "10-25T00:30", "10-26T01:30"]);
+        assert_eq!(nightly("2026-10-25T01:00:00Z")[0], "10-26T01:30", "it was 02:30 already");
+    }
+
+    #[test]
+    fn a_wildcard_follows_the_clocks() {
+        let hourly = next_three("TZ=Europe/Paris @hourly", "2026-10-24T23:30:00Z");
+        assert_eq!(hourly, ["10-25T00:00", "10-25T01:00", "10-25T02:00"]);
+        let skipped = next_three("TZ=Europe/Paris */30 2 * * *", "2026-03-28T01:10:00Z");
+        assert_eq!(skipped, ["03-28T01:30", "03-30T00:00", "03-30T00:30"]);
+    }
+
+    #[test]
+    fn the_day_is_that_of_the_zone() {
+        let mondays = next_three("CRON_TZ=Asia/Kathmandu  0 0 * * MON", "2026-01-01T00:00:00Z");
+        assert_eq!(mondays, ["01-04T18:15", "01-11T18:15", "01-18T18:15"]);
+    }
+
+    #[test]
+    fn a_zone_must_exist_and_be_followed_by_five_fields() {
+        for (text, expected) in [
+            ("CRON_TZ=Europe/Pariss 30 4 * * *", "unknown time zone"),
+            ("CRON_TZ= 30 4 * * *", "unknown time zone"),
+            ("TZ=Etc/Unknown 30 4 * * *", "unknown time zone"),
+            ("TZ=Europe/Paris", "it has 0 of five fields"),
+            ("TZ=Europe/Paris 0 30 4 * * *", "it has 6 of five fields"),
+            ("TZ=Europe/Paris 30 24 * * *", "the hour is"),
+        ] {
+            let error = text.parse::<Schedule>().unwrap_err().to_string();
+            assert!(error.contains(expected), "{text}: {error}");
+        }
+        assert!("TZ=UTC @daily".parse::<Schedule>().unwrap().has_five_fields());
     }
 
     #[test]

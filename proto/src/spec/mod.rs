@@ -6,6 +6,7 @@ mod compose_options;
 mod container;
 mod cron;
 mod cron_dialect;
+mod cron_zone;
 mod data;
 mod equivalence;
 mod feasibility;

@@ -125,3 +125,20 @@ fn secret_variables_wait_for_the_end_of_an_upgrade() {
         assert_eq!(new_field(&service.into()), field);
     }
 }
+
+#[test]
+fn a_time_zone_waits_for_the_end_of_an_upgrade() {
+    for (text, is_new) in [("30 4 * * *", false), ("CRON_TZ=Europe/Paris 30 4 * * *", true)] {
+        let mut job = fixture::service(1, 1);
+        job.spec.schedule = Some(text.parse().unwrap());
+        assert_eq!(new_field(&job.into()).is_some(), is_new);
+
+        let labels = [(KnownLabel::BackupSchedule.key().to_owned(), text.to_owned())].into();
+        let source =
+            MountSource::Volume(crate::spec::VolumeSource { labels, ..Default::default() });
+        let mut service = fixture::service(1, 1);
+        service.spec.task.mounts =
+            vec![Mount { target: "/data".to_owned(), read_only: false, source }];
+        assert_eq!(new_field(&service.into()).is_some(), is_new);
+    }
+}
