@@ -102,6 +102,9 @@ pub const RESTART: RestartPolicy = RestartPolicy {
 /// Restart policy of jobs: only after a failure.
 pub const JOB_RESTART: RestartPolicy =
     RestartPolicy { condition: RestartCondition::OnFailure, ..RESTART };
+/// Restarts of a slot in one run of a scheduled job whose policy has no limit. Three attempts outlast a
+/// brief failure, and the next run is another chance.
+pub const SCHEDULED_RUN_RESTARTS: u32 = 2;
 /// Rolling update: one slot at a time, stop-first, paused at the first failure while the other
 /// slots keep running the old spec; as in Swarm mode.
 pub const UPDATE: UpdateConfig = UpdateConfig {

@@ -22,6 +22,7 @@ mod explain;
 mod flow_control;
 mod image;
 mod issuer;
+mod job;
 mod join_token;
 mod key_rotation;
 mod login;

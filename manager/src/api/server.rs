@@ -5,7 +5,7 @@ use crate::api::control_service::{ControlService, RpcResult, with_scope};
 use crate::api::task::access;
 use crate::api::{
     audit, autolock, backup_target, ca_rotation, certificates, cluster, dry_run, explain, image,
-    issuer, join_token, key_rotation, login, network, node, problem, public_dns, receiver,
+    issuer, job, join_token, key_rotation, login, network, node, problem, public_dns, receiver,
     registry_login, release, secret_or_config, service, stats, task, user, volume, volume_job,
     watch,
 };
@@ -184,6 +184,7 @@ handlers! {
     remove_service(RemoveServiceRequest) -> RemoveServiceResponse = service::remove;
     stop_service(StopServiceRequest) -> StopServiceResponse = service::stop;
     start_service(StartServiceRequest) -> StartServiceResponse = service::start;
+    run_job(RunJobRequest) -> RunJobResponse = job::run;
     create_user(CreateUserRequest) -> CreateUserResponse = user::create;
     update_user(UpdateUserRequest) -> UpdateUserResponse = user::update;
     remove_user(RemoveUserRequest) -> RemoveUserResponse = user::remove;

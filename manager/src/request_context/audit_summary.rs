@@ -128,6 +128,11 @@ fn of_service(old: &Service, new: &Service) -> Vec<String> {
     {
         summary_parts.push(format!("from {from} to {to} replicas"));
     }
+    if let Some(run) = new.run.filter(|_| new.run != old.run && new.spec == old.spec)
+        && !run.closed
+    {
+        summary_parts.push(format!("run {} requested", run.iteration));
+    }
     let has_begun = new.update != old.update;
     if has_begun && new.update.as_ref().is_some_and(|it| it.state == UpdateState::RollingBack) {
         summary_parts.push("rolled back".to_owned());

@@ -6,7 +6,9 @@ use crate::convert::arbitrary::{
 };
 use crate::convert::arbitrary_container::{container_options, image, mounts};
 use crate::convert::{MAX_REPLICAS, MAX_STOP_GRACE};
-use crate::object::{JobRun, RoutesChange, Service, UpdateState, UpdateStatus};
+use crate::object::{
+    JobRun, RoutesChange, RunRecord, RunResult, RunTrigger, Service, UpdateState, UpdateStatus,
+};
 use crate::spec::{
     Constraint, Delivery, EndpointMode, FailureAction, FileRef, HealthCheck, HostPort, Hostname,
     Image, Mode, NetworkRef, Port, Prefer, Ratio, RestartCondition, RestartPolicy, Runtime,
@@ -328,6 +330,25 @@ fn update_status() -> impl Strategy<Value = UpdateStatus> {
     })
 }
 
+fn run_record(run: JobRun) -> RunRecord {
+    let record = RunRecord::new(run.iteration, RunTrigger::Schedule, run.started);
+    if !run.closed {
+        return record;
+    }
+    RunRecord {
+        trigger: RunTrigger::Manual,
+        ended: run.scheduled,
+        attempts: 3,
+        result: RunResult::TimedOut,
+        exit_code: Some(-1),
+        reason: "too slow".to_owned(),
+        tasks: vec![crate::TaskId::from_entropy(run.iteration.into())],
+        skipped: 2,
+        last_skipped: run.skipped,
+        ..record
+    }
+}
+
 pub(super) fn service() -> impl Strategy<Value = Service> {
     let vips = btree_map(network_id(), ip(), 0..3);
     let times = (at(), option::of(at()), option::of(at()));
@@ -366,6 +387,7 @@ pub(super) fn service() -> impl Strategy<Value = Service> {
                 previous,
                 update,
                 run,
+                runs: run.into_iter().map(run_record).collect(),
                 routes,
                 stopped,
                 spec_version,

@@ -4,7 +4,7 @@
 use crate::command::ConflictKind;
 use crate::convert::ConvertError;
 use crate::finding::Grade;
-use crate::object::{KeyPhase, NodeState, UpdateState, UserRole};
+use crate::object::{KeyPhase, NodeState, RunResult, RunTrigger, UpdateState, UserRole};
 use crate::reason::TaskReason;
 use crate::role::Role;
 use crate::spec::{
@@ -39,6 +39,12 @@ macro_rules! same_variants {
 }
 
 same_variants!(wire::NodeRole, Role { Worker, Manager }, "expected worker or manager");
+same_variants!(wire::RunTrigger, RunTrigger { Schedule, Manual }, "expected schedule or manual");
+same_variants!(
+    wire::RunResult,
+    RunResult { Running, Succeeded, Failed, TimedOut, Stopped, Incomplete },
+    "expected the result of a run"
+);
 same_variants!(
     wire::Availability,
     Availability { Active, Pause, Drain },

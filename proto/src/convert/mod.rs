@@ -42,6 +42,7 @@ mod older_records;
 mod public_dns;
 mod raw_fields;
 mod receiver;
+mod run_record;
 mod secret_or_config;
 mod service;
 mod signal;

@@ -1,6 +1,6 @@
 //! Converts and validates services and their ports.
 
-use crate::convert::{ConvertError, field, mode, task_spec, try_from_wire, update};
+use crate::convert::{ConvertError, field, mode, run_record, task_spec, try_from_wire, update};
 use crate::id::NetworkId;
 use crate::migrate::Generation;
 use crate::object::{DockerRequest, FollowedTag, RoutesChange, Service};
@@ -42,6 +42,7 @@ pub(super) fn without_specs(service: &Service) -> wire::Service {
         previous: None,
         update: service.update.as_ref().map(Into::into),
         run: service.run.map(Into::into),
+        runs: service.runs.iter().map(Into::into).collect(),
         routes_checked: match service.routes {
             Some(RoutesChange::Checked(revision)) => revision,
             Some(RoutesChange::Stored(_)) | None => 0,
@@ -96,6 +97,7 @@ pub(super) fn read_with(
         previous,
         update: wire.update.map(update::read_status).transpose().map_err(|e| e.within("update"))?,
         run: wire.run.map(Into::into),
+        runs: field::list("runs", wire.runs, run_record::read)?,
         spec_version: Some(wire.spec_version).filter(|version| *version != 0),
         routes: match (wire.routes_checked, wire.routes_changed) {
             (0, 0) => None,

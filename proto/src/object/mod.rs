@@ -29,6 +29,7 @@ mod receiver;
 mod recovery;
 mod removed_node;
 mod removed_volume;
+mod run_record;
 mod secret_or_config;
 mod service;
 mod stack_release;
@@ -92,6 +93,7 @@ pub use receiver::{
 pub use recovery::RecoveryCheck;
 pub use removed_node::RemovedNode;
 pub use removed_volume::{KEEP_RETIRED, RemovedCopy, RemovedVolume};
+pub use run_record::{RunRecord, RunResult, RunTrigger};
 pub use secret_or_config::{Data, SecretOrConfig, SecretOrConfigVersion};
 pub use service::{
     FOLLOW_TAG_LABEL, FollowedTag, JobRun, RESCHEDULE_DELAY_LABEL, RoutesChange, STANDBY_LABEL,

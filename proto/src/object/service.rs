@@ -4,7 +4,7 @@
 use crate::id::{NetworkId, ServiceId};
 use crate::label::KnownLabel;
 use crate::migrate::Generation;
-use crate::object::{Author, DockerRequest, Meta, Task};
+use crate::object::{Author, DockerRequest, Meta, RunRecord, Task};
 use crate::spec::{Digest, Port, RestartCondition, ServiceSpec};
 use crate::task_state::{DesiredState, TaskState};
 use crate::time::Timestamp;
@@ -47,6 +47,9 @@ pub struct Service {
     pub update: Option<UpdateStatus>,
     /// Current run; jobs only.
     pub run: Option<JobRun>,
+    /// The last runs that it has had on a schedule, oldest first, including the current one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub runs: Vec<RunRecord>,
     /// Its tasks do not run until it is started again. Not part of the spec, so that updates do not
     /// change it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -97,6 +100,11 @@ impl Service {
                     && spec.restart.condition != RestartCondition::Any
                     && spec.keeps_tasks_of(&task.spec)
             }
+    }
+
+    /// Checks whether it is a job that was created with a schedule, and has had no run yet.
+    pub fn awaits_first_run(&self) -> bool {
+        self.run.is_some_and(|run| run.iteration == 0)
     }
 
     /// Returns this service with another spec, which the last request of a Docker client then no
@@ -242,15 +250,15 @@ impl fmt::Display for UpdateState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobRun {
     /// Number of the run, from 1. Each scheduled time starts a new run; without a schedule, each
-    /// change of the task spec does.
+    /// change of the task spec does. A scheduled job begins with a closed run of the number 0.
     pub iteration: u64,
     /// Start time; nodes that joined later take no part. Zero until the leader has processed it.
     pub started: Timestamp,
     /// Last scheduled time that was skipped because this run had not finished.
     #[serde(default)]
     pub skipped: Option<Timestamp>,
-    /// No more tasks start in this run: the job was updated after the run finished, and the update
-    /// takes effect at the next scheduled time.
+    /// No more tasks start in this run, and the job waits for its next scheduled time. It was updated
+    /// after the run finished, or stopped, or the run has exceeded its time limit.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub closed: bool,
     /// When the job's schedule was set; earlier times are ignored. Zero until the leader has

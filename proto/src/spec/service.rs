@@ -3,10 +3,11 @@
 use crate::name::Name;
 use crate::named_enum::named_enum;
 use crate::shared::Shared;
-use crate::spec::{Labels, Mode, Prefer, Schedule, TaskSpec, UpdateConfig};
+use crate::spec::{Labels, Mode, Prefer, RestartPolicy, Schedule, TaskSpec, UpdateConfig};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use std::fmt;
+use std::time::Duration;
 
 named_enum! {
     /// A transport protocol of a published port.
@@ -139,6 +140,16 @@ fn rollback() -> UpdateConfig {
 }
 
 impl ServiceSpec {
+    /// Returns the restart policy that applies to one of its tasks. The runs of a scheduled job always
+    /// have a limit of attempts, since one that never ends would keep the next from starting.
+    pub fn restart_policy(&self, task: &TaskSpec) -> RestartPolicy {
+        if self.schedule.is_none() || task.restart.max_attempts > 0 {
+            return task.restart;
+        }
+        let max_attempts = crate::defaults::SCHEDULED_RUN_RESTARTS;
+        RestartPolicy { max_attempts, window: Duration::ZERO, ..task.restart }
+    }
+
     /// Returns the distinct target ports that are published over TCP, in either mode. If there is
     /// only one, it is the default for HTTP routes.
     pub fn published_targets(&self) -> Vec<u16> {

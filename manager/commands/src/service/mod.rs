@@ -7,6 +7,7 @@ pub(crate) mod file_refs;
 pub mod follow_tag;
 pub(crate) mod foreign_writers;
 pub mod image_volumes;
+pub mod job_runs;
 pub(crate) mod mode_validation;
 mod mount_changes;
 mod quorum_hints;
@@ -341,6 +342,7 @@ pub(crate) fn read(
     follow_tag::check_label(&spec)?;
     check_probe_label(&spec)?;
     orchestrator::reschedule_delay(&spec)?;
+    job_runs::check_timeout(state, &spec)?;
     weft_core::problems::is_muted_by_label(&spec)?;
     crate::volume::check_mounts(state, &spec.task)?;
     port_validation::check(state, &spec.ports, &spec.task.host_ports)?;

@@ -36,6 +36,7 @@ fn decide(label: KnownLabel) -> Unreadable {
     match label {
         L::TakeHttpPorts
         | L::Schedule
+        | L::RunTimeout
         | L::FollowTag
         | L::Probe
         | L::SlowStart

@@ -3,23 +3,30 @@
 use crate::orchestrator::cron::{Tick, tick};
 use crate::orchestrator::global::{histories_by_node, remove_tasks_of_removed_nodes, slot_key};
 use crate::orchestrator::in_place_update::update_in_place;
-use crate::orchestrator::node_eligibility::{Eviction, eviction, is_up, may_run_on};
-use crate::orchestrator::plan_builder::{PlanBuilder, SlotKey};
-use crate::orchestrator::restart::{Restart, decide};
-use crate::orchestrator::slot_history::{SlotHistory, task_histories};
+use crate::orchestrator::job_slots::{
+    accepts, all_ended, is_done, is_of, numbered_slots, takes_part,
+};
+use crate::orchestrator::node_eligibility::{Eviction, eviction};
+use crate::orchestrator::plan_builder::PlanBuilder;
+use crate::orchestrator::restart::{Restart, decide_by};
+use crate::orchestrator::slot_history::task_histories;
 use crate::orchestrator::slot_tasks::Slot;
+use crate::orchestrator::{run_history, run_timeout};
 use crate::store::State;
-use std::collections::BTreeMap;
-use weft_proto::object::{JobRun, Node, Service, Task};
+use weft_proto::object::{JobRun, RunTrigger, Service, Task};
 use weft_proto::spec::Mode;
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 
 pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service) {
-    let now = builder.now;
+    let (state, now) = (builder.state, builder.now);
     let mut run = service.run.unwrap_or(JobRun::new(1));
+    let mut runs = run_history::updated(state, service, now);
     if run.started == Timestamp::default() {
         run.started = now;
+        if !run.closed {
+            run_history::open(&mut runs, state, service, run, RunTrigger::Manual);
+        }
     }
     if run.scheduled == Some(Timestamp::default()) {
         run.scheduled = Some(now);
@@ -32,8 +39,11 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service) {
         Mode::Replicated { .. } | Mode::Global => return,
     };
     let histories = slots.iter_mut().map(|slot| &mut slot.history);
-    let taken_over = update_in_place(builder.state, service, histories);
-    let over = run.closed || all_ended(builder.state, &slots, run, now);
+    let taken_over = update_in_place(state, service, histories);
+    if let Some(record) = run_history::current(&mut runs, run) {
+        run_timeout::enforce(builder, service, &slots, &mut run, record);
+    }
+    let over = run.closed || all_ended(state, service, &slots, run);
     let begins = match &service.spec.schedule {
         Some(schedule) => match tick(schedule, run, over, now) {
             Tick::At(at) => {
@@ -43,6 +53,10 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service) {
             Tick::Begin => true,
             Tick::Skip => {
                 run.skipped = Some(now);
+                if let Some(record) = run_history::current(&mut runs, run) {
+                    record.skipped = record.skipped.saturating_add(1);
+                    record.last_skipped = Some(now);
+                }
                 let next = schedule.next_after(now);
                 next.into_iter().for_each(|at| builder.wake(at));
                 false
@@ -53,50 +67,16 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service) {
     };
     if begins {
         run = JobRun { started: now, ..JobRun::new(run.iteration.saturating_add(1)) };
+        run_history::open(&mut runs, state, service, run, RunTrigger::Schedule);
     }
-    if service.run != Some(run) {
-        let mut service = service.clone();
-        service.run = Some(run);
-        builder.service(service);
+    if service.run != Some(run) || service.runs != runs {
+        builder.service(Service { run: Some(run), runs, ..service.clone() });
     }
     // A new run has other participants, so the next round continues from there.
     if !begins {
         advance_run(builder, service, &slots, run);
     }
     taken_over.into_iter().for_each(|task| builder.update_in_place(task));
-}
-
-/// Returns true if nothing more happens in this run: each slot completed, failed permanently, or is
-/// on a node that is away.
-fn all_ended(state: &State, slots: &[Slot], run: JobRun, now: Timestamp) -> bool {
-    slots.iter().all(|slot| has_ended(&slot.history, run, now) || is_away(state, slot))
-}
-
-/// Returns true if the current run of a job has ended.
-pub(super) fn is_over(state: &State, service: &Service) -> bool {
-    let Some(run) = service.run.filter(|run| run.started > Timestamp::default()) else {
-        return false;
-    };
-    let slots: Vec<Slot> = match service.spec.mode {
-        Mode::ReplicatedJob { completions, .. } => {
-            let histories = task_histories(state, service.id);
-            numbered_slots(histories, completions, run).collect()
-        }
-        Mode::GlobalJob => {
-            let mut histories = histories_by_node(state, service.id);
-            state
-                .nodes()
-                .filter(|node| takes_part(node, service, run))
-                .map(|node| Slot {
-                    key: slot_key(node, run.iteration),
-                    history: histories.remove(&node.id).unwrap_or_default(),
-                })
-                .collect()
-        }
-        Mode::Replicated { .. } | Mode::Global => return false,
-    };
-    // Whether a slot has failed permanently does not depend on the time.
-    run.closed || all_ended(state, &slots, run, run.started)
 }
 
 /// Returns the slots 1 to N, and deletes tasks beyond.
@@ -115,24 +95,6 @@ fn replicated_slots(
         }
     }
     numbered_slots(histories, completions, run).collect()
-}
-
-fn numbered_slots(
-    mut histories: BTreeMap<u32, SlotHistory>,
-    completions: u32,
-    run: JobRun,
-) -> impl Iterator<Item = Slot> {
-    (1..=completions).map(move |number| Slot {
-        key: SlotKey { slot: number, node: None, iteration: run.iteration },
-        history: histories.remove(&number).unwrap_or_default(),
-    })
-}
-
-/// Returns true if the node existed when the run started, and is eligible. A node that was down
-/// then catches up when it returns; one that joined later takes no part.
-fn takes_part(node: &Node, service: &Service, run: JobRun) -> bool {
-    let was_there = node.meta.created_at <= run.started;
-    was_there && may_run_on(node, &service.spec.task)
 }
 
 fn global_slots(builder: &mut PlanBuilder<'_>, service: &Service, run: JobRun) -> Vec<Slot> {
@@ -250,7 +212,10 @@ fn next(builder: &mut PlanBuilder<'_>, service: &Service, slot: &Slot, run: JobR
         return Next::Nothing;
     }
     let ended = slot.history.ended().filter(|task| is_of(task, run));
-    match ended.map(|ended| decide(&slot.history, ended, builder.now)) {
+    let restart = ended.map(|ended| {
+        decide_by(&slot.history, ended, &service.spec.restart_policy(&ended.spec), builder.now)
+    });
+    match restart {
         None | Some(Restart::Now) => Next::Begin,
         Some(Restart::At(due)) => {
             builder.wake(due);
@@ -265,42 +230,6 @@ fn is_stuck(state: &State, task: &Task) -> bool {
     let node = task.node.and_then(|id| state.node(id));
     task.status.state < TaskState::Starting
         && node.is_some_and(|node| node.blocking_condition(&task.spec).is_some())
-}
-
-/// Returns true if the node accepts new tasks.
-fn accepts(state: &State, node: weft_proto::NodeId) -> bool {
-    let active = weft_proto::spec::Availability::Active;
-    let ready = weft_proto::object::NodeState::Ready;
-    let node = state.node(node);
-    node.is_some_and(|node| node.spec.availability == active && node.status.state == ready)
-}
-
-fn is_of(task: &Task, run: JobRun) -> bool {
-    task.iteration == run.iteration
-}
-
-/// Returns true if a task of the run exited with code 0.
-pub(super) fn is_done(history: &SlotHistory, run: JobRun) -> bool {
-    history.tasks.iter().any(|task| is_of(task, run) && task.status.state == TaskState::Complete)
-}
-
-/// Returns true if the slot's node is down, or has no task and accepts none. It may never finish,
-/// so the next run on other nodes does not wait for it. It joins the current run when it is back.
-fn is_away(state: &State, slot: &Slot) -> bool {
-    slot.key.node.is_some_and(|id| {
-        let up = state.node(id).is_some_and(|node| is_up(node));
-        !up || slot.history.wanted().next().is_none() && !accepts(state, id)
-    })
-}
-
-/// Returns true if the slot completed, or failed permanently.
-fn has_ended(history: &SlotHistory, run: JobRun, now: Timestamp) -> bool {
-    let given_up = || {
-        let ended = history.ended().filter(|task| is_of(task, run));
-        let idle = history.wanted().next().is_none();
-        idle && ended.is_some_and(|ended| decide(history, ended, now) == Restart::Never)
-    };
-    is_done(history, run) || given_up()
 }
 
 /// Counts the nodes that take part in the current run of a global job. All existing nodes take part

@@ -30,6 +30,7 @@ mod in_place_update;
 mod incremental;
 mod interruption;
 mod job;
+mod job_slots;
 mod node_eligibility;
 mod node_return;
 mod orphan;
@@ -43,6 +44,8 @@ mod required_ports;
 mod restart;
 mod rollback;
 mod rolling_update;
+mod run_history;
+mod run_timeout;
 mod slot_history;
 mod slot_index;
 mod slot_tasks;
@@ -58,6 +61,7 @@ mod tests;
 
 pub use crate::orchestrator::node_eligibility::{lost_with, may_run_on, outdated_hostname};
 pub use incremental::Orchestrator;
+pub use job_slots::is_over;
 pub use node_return::reschedule_delay;
 pub use pending_reason::{PendingReason, pending_reasons};
 pub use replacement_order::{
@@ -66,9 +70,10 @@ pub use replacement_order::{
 pub use replica_count::{Count, count, running_tasks};
 pub use rollback::{data_obstacle, is_there, restored, without_take_over_constraint};
 pub use rolling_update::{failed_update, failure_reason};
+pub use run_timeout::timeout_of_runs;
 pub use spec_change::{
-    NoPrevious, created, first_run, refreshed, rollback_target, rolled_back, supersede_update,
-    updated,
+    NoPrevious, created, first_run, next_run, refreshed, rollback_target, rolled_back,
+    supersede_update, updated,
 };
 pub use stopped::{started, stopped, stopped_warning};
 pub use work_queue::{Dirty, RequeueTimers, affected};

@@ -36,8 +36,11 @@ pub fn pending_reasons(state: &State, service: ServiceId) -> BTreeMap<TaskId, Pe
     let mut reasons = BTreeMap::new();
     for history in histories.values() {
         if let Some(task) = history.ended() {
-            let until = restart::due(history, task);
-            let reason = restart::describe(history, task);
+            let policy = state
+                .service(service)
+                .map_or(task.spec.restart, |service| service.spec.restart_policy(&task.spec));
+            let until = restart::due(history, task, &policy);
+            let reason = restart::describe(history, task, &policy);
             reasons.insert(task.id, PendingReason { why: reason, until });
         }
         if let Some(task) = history.tasks.last().filter(|task| task.is_suspended()) {

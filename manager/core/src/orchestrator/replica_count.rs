@@ -14,7 +14,8 @@ use weft_proto::task_state::TaskState;
 pub struct Count {
     /// Tasks that are running, should keep running, and are on a node that is up.
     pub running: u32,
-    /// Desired tasks; of a job, completions desired in the current run; of a stopped service, none.
+    /// Desired tasks; of a job, completions desired in the current run. None if it is stopped, or has
+    /// yet to run.
     pub wanted: u32,
     /// Slots whose task has succeeded and is not restarted; of a job, in the current run.
     pub completed: u32,
@@ -31,7 +32,7 @@ pub fn count(state: &State, service: &Service) -> Count {
         }
     }
     let wanted = match service.spec.mode {
-        _ if service.stopped => 0,
+        _ if service.stopped || service.awaits_first_run() => 0,
         Mode::Replicated { replicas } => amount(replicas),
         Mode::ReplicatedJob { completions, .. } => amount(completions),
         Mode::Global => {

@@ -22,9 +22,19 @@ pub(super) enum Restart {
     Never,
 }
 
-/// Applies the restart policy to `ended`, the last task in `history`.
+/// Applies its own restart policy to `ended`, the last task in `history`.
 pub(super) fn decide(history: &SlotHistory, ended: &Task, now: Timestamp) -> Restart {
-    match due(history, ended) {
+    decide_by(history, ended, &ended.spec.restart, now)
+}
+
+/// The same with the policy that its service sets, which differs for a scheduled job.
+pub(super) fn decide_by(
+    history: &SlotHistory,
+    ended: &Task,
+    policy: &RestartPolicy,
+    now: Timestamp,
+) -> Restart {
+    match due(history, ended, policy) {
         None => Restart::Never,
         Some(_) if lost_with_node(ended) && !lost_while_waiting(ended) => Restart::Now,
         Some(due) if due <= now => Restart::Now,
@@ -76,22 +86,24 @@ fn attempts(history: &SlotHistory, ended: &Task, policy: &RestartPolicy) -> u32 
 }
 
 /// Returns when the policy restarts the slot of `ended`; `None` if never.
-pub(super) fn due(history: &SlotHistory, ended: &Task) -> Option<Timestamp> {
+pub(super) fn due(
+    history: &SlotHistory,
+    ended: &Task,
+    policy: &RestartPolicy,
+) -> Option<Timestamp> {
     if lost_while_waiting(ended) {
         return Some(ended.status.at.after(PREPARE_AGAIN_AFTER));
     }
-    let policy = &ended.spec.restart;
     let again = wanted(ended) && !attempts_used_up(history, ended, policy);
     let delay = if lost_with_node(ended) { Duration::ZERO } else { policy.delay };
     again.then(|| ended.status.at.after(delay))
 }
 
 /// Describes the restart decision for `service ps`.
-pub(super) fn describe(history: &SlotHistory, ended: &Task) -> String {
+pub(super) fn describe(history: &SlotHistory, ended: &Task, policy: &RestartPolicy) -> String {
     if lost_while_waiting(ended) {
         return "is prepared again".to_owned();
     }
-    let policy = &ended.spec.restart;
     if !wanted(ended) {
         return match policy.condition {
             RestartCondition::None => "not started again: its restart condition is none",

@@ -3,7 +3,7 @@
 
 use crate::admission::Admitted;
 use crate::orchestrator::rollback::{take_over_constraint, without_take_over_constraint};
-use crate::orchestrator::{job, restored};
+use crate::orchestrator::{job_slots, restored};
 use crate::secret_or_config::{set_versions, version_of};
 use crate::store::State;
 use std::collections::BTreeMap;
@@ -26,6 +26,7 @@ pub fn created(id: ServiceId, spec: Admitted) -> Service {
         vips: BTreeMap::new(),
         ports: Vec::new(),
         run: first_run(&spec),
+        runs: Vec::new(),
         routes: None,
         spec_version: None,
         followed: None,
@@ -51,9 +52,16 @@ pub(super) fn with_stored_spec(service: Service, spec: ServiceSpec) -> Service {
     service
 }
 
-/// Returns the first run, if it is a job.
+/// Returns the run that a new job begins with. That of a scheduled job is closed, so nothing starts
+/// before its time, also under a leader of the previous release.
 pub fn first_run(spec: &ServiceSpec) -> Option<JobRun> {
-    spec.mode.is_job().then(|| JobRun::new(1))
+    let waiting = JobRun { closed: true, scheduled: Some(Timestamp::default()), ..JobRun::new(0) };
+    spec.mode.is_job().then(|| if spec.schedule.is_some() { waiting } else { JobRun::new(1) })
+}
+
+/// Returns the run of a job that starts immediately, in place of its current one.
+pub fn next_run(job: &Service) -> JobRun {
+    JobRun::new(job.run.map_or(1, |run| run.iteration.saturating_add(1)))
 }
 
 /// Returns the run of a job after a change of its spec. A change to what its tasks run starts a new
@@ -64,16 +72,17 @@ fn run_after_change(state: &State, old: &Service, spec: &ServiceSpec) -> Option<
         return Some(run);
     }
     if spec.schedule.is_none() && !spec.task.keeps_tasks_of(&old.spec.task) {
-        return Some(JobRun::new(run.iteration.saturating_add(1)));
+        return Some(next_run(old));
     }
     if spec.schedule != old.spec.schedule {
         run.scheduled = spec.schedule.as_ref().map(|_| Timestamp::default());
     }
     run.closed = match &spec.schedule {
-        Some(_) => run.closed || job::is_over(state, old),
+        Some(_) => job_slots::is_over(state, old),
         None => run.closed && spec.mode == old.spec.mode,
     };
-    Some(run)
+    // A job that has never run has no run to go on with.
+    Some(if old.awaits_first_run() && !run.closed { next_run(old) } else { run })
 }
 
 fn begun(state: UpdateState, message: &str, restart_from: Option<u64>) -> Option<UpdateStatus> {
@@ -100,10 +109,12 @@ fn with_spec(state: &State, old: &Service, spec: ServiceSpec) -> Service {
     let spec = spec.written_like(&old.spec);
     let mut service = old.clone();
     if spec.mode.is_job() {
-        // A forced update starts a run immediately.
-        let forced = spec.task.force_update != old.spec.task.force_update;
-        let next = || JobRun::new(old.run.map_or(1, |run| run.iteration.saturating_add(1)));
-        service.run = if forced { Some(next()) } else { run_after_change(state, old, &spec) };
+        // A forced update starts a run immediately. A lower count comes with an earlier spec, or from a
+        // client that omits it, and neither is a reason to run before the scheduled time.
+        let (count, before) = (spec.task.force_update, old.spec.task.force_update);
+        let forced = if spec.schedule.is_some() { count > before } else { count != before };
+        service.run =
+            if forced { Some(next_run(old)) } else { run_after_change(state, old, &spec) };
     }
     let rolls = spec.task != old.spec.task;
     let restart_from = set_previous(&mut service, &spec);

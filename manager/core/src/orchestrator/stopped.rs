@@ -2,11 +2,16 @@
 //! logs` still show what ran.
 
 use crate::orchestrator::plan_builder::PlanBuilder;
+use crate::orchestrator::run_history;
 use weft_proto::object::{JobRun, Service};
 use weft_proto::task_state::DesiredState;
 use weft_proto::time::Timestamp;
 
 pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service) {
+    let runs = run_history::updated(builder.state, service, builder.now);
+    if runs != service.runs {
+        builder.service(Service { runs, ..service.clone() });
+    }
     let is_job = service.spec.mode.is_job();
     for task in builder.state.tasks_of_service(service.id) {
         // A job keeps its completed tasks. Terminated tasks of other services must not delay the

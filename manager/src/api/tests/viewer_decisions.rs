@@ -65,6 +65,7 @@ const SHOWN_TEXTS: &str = "
     NetworkAttachment: network_id aliases address
     NetworkOwner: service
     Port: address
+    RunRecord: reason task_ids
     Service: id
     ServiceSpec: name schedule prefer
     SpreadPreference: key

@@ -127,6 +127,7 @@ pub(super) const TABLE: &[Rpc] = &[
     rpc("/weft.v1.Control/RemoveService", OPERATORS).in_stack().does("removing services"),
     rpc("/weft.v1.Control/StopService", OPERATORS).in_stack().does("stopping services"),
     rpc("/weft.v1.Control/StartService", OPERATORS).in_stack().does("starting services"),
+    rpc("/weft.v1.Control/RunJob", OPERATORS).in_stack().does("running jobs"),
     rpc("/weft.v1.Control/ListServices", VIEWERS).in_stack().does("listing services"),
     rpc("/weft.v1.Control/ListTasks", VIEWERS).in_stack().does("listing tasks"),
     rpc("/weft.v1.Control/ServiceLogs", VIEWERS).in_stack().does("reading logs"),

@@ -91,6 +91,7 @@ const CONTROL: &[(&str, For)] = &[
     ("RemoveService", For::Operators),
     ("StopService", For::Operators),
     ("StartService", For::Operators),
+    ("RunJob", For::Operators),
     ("ListServices", For::Viewers),
     ("ListTasks", For::Viewers),
     ("ServiceLogs", For::Viewers),

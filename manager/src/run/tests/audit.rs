@@ -103,6 +103,8 @@ const CHANGES: &[(&str, &str)] = &[
     ("Control/RemoveNetwork", "removed network net7"),
     ("Control/CreateStoppedService", "created service svc1"),
     ("Control/StartService", "changed service svc1: started"),
+    ("Control/CreateService", "created service svc2"),
+    ("Control/RunJob", "changed service svc2: run 1 requested"),
     ("Control/CreateVolume", "created volume data"),
     ("Control/UpdateVolume", "changed volume data"),
     ("Control/UseVolume", "chose the copy of chosen on n1, even if empty, for svc1.1"),
@@ -276,6 +278,7 @@ async fn change_everything(world: &World) {
         ..wire::StartServiceRequest::default()
     };
     socket.start_service(start).await.unwrap();
+    run_job(&mut socket).await;
     world.worker_at(4).await;
     let target = "n4".to_owned();
     let remove = wire::RemoveNodeRequest {
@@ -318,6 +321,20 @@ async fn change_volumes(socket: &mut Socket) {
     let remove = wire::RemoveVolumeRequest { target, ..wire::RemoveVolumeRequest::default() };
     socket.remove_volume(remove).await.unwrap();
     change_images(socket).await;
+}
+
+async fn run_job(socket: &mut Socket) {
+    let mut job = fixture::service(2, 1).spec;
+    job.mode = weft_proto::spec::Mode::GlobalJob;
+    job.schedule = Some("@yearly".parse().unwrap());
+    job.task.restart = weft_proto::defaults::JOB_RESTART;
+    let create = wire::CreateServiceRequest { spec: Some((&job).into()), ..Default::default() };
+    socket.create_service(create).await.unwrap();
+    let run = wire::RunJobRequest { target: "svc2".to_owned(), request_id: "once".to_owned() };
+    // The retry gets the same run, and no entry of its own.
+    for _ in 0..2 {
+        assert_eq!(socket.run_job(run.clone()).await.unwrap().into_inner().number, 1);
+    }
 }
 
 async fn change_images(socket: &mut Socket) {

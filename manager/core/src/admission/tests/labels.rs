@@ -56,7 +56,7 @@ fn decide(label: KnownLabel) -> Decision {
         // The socket is a bind mount, which is refused. Links change only the task's own resolver.
         L::DockerSocket | L::Links => Own,
         L::ContainerName | L::Prefer | L::WithholdPorts | L::ServiceStandby | L::IgnoreData => Own,
-        L::OverlapData => Own,
+        L::OverlapData | L::RunTimeout => Own,
         // Admission decides about the ports themselves.
         L::TakeHttpPorts => Own,
         L::Standalone | L::BindPath | L::BindFiles | L::RescheduleDelay | L::Schedule => Own,

@@ -4,6 +4,7 @@ use crate::orchestrator::tests::world::{Behavior, World};
 use crate::{fixture, orchestrator};
 use std::time::Duration;
 use weft_proto::command::Change;
+use weft_proto::label::KnownLabel;
 use weft_proto::object::*;
 use weft_proto::spec::*;
 use weft_proto::task_state::TaskState;
@@ -48,6 +49,11 @@ impl World {
             "start" => {
                 let service = orchestrator::started(&self.service(rest[0]));
                 self.commit(vec![Change::update(service)]);
+            }
+            "run" => {
+                let job = self.service(rest[0]);
+                let run = Some(orchestrator::next_run(&job));
+                self.commit(vec![Change::update(Service { run, ..job })]);
             }
             "secret" => self.secret(rest[0]),
             "remove" => {
@@ -309,6 +315,10 @@ fn configure(spec: &mut ServiceSpec, words: &[&str]) {
                     *max_concurrent = number();
                 }
             }
+            "timeout" => {
+                spec.labels.insert(KnownLabel::RunTimeout.key().to_owned(), value.to_owned());
+            }
+            "schedule" if value.is_empty() => spec.schedule = None,
             "schedule" => spec.schedule = Some(value.replace('_', " ").parse().unwrap()),
             "command" => spec.task.command = vec![value.to_owned()],
             // See `use_secrets`.

@@ -4,6 +4,7 @@ mod calendar;
 mod commands;
 mod incremental;
 mod large_services;
+mod scheduled_runs;
 mod script;
 mod stopped;
 mod world;

@@ -4,7 +4,7 @@ use crate::orchestrator;
 use crate::problems::Problem;
 use crate::problems::rules::replicas::{is_starting, replicas};
 use crate::store::State;
-use weft_proto::object::{Service, Task};
+use weft_proto::object::{RunResult, RunTrigger, Service, Task};
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
 
@@ -18,6 +18,20 @@ pub(super) fn problem(state: &State, job: &Service, now: Timestamp) -> Option<Pr
     let problem = |what: &str, task: &Task| {
         Problem::of_service("service", job, &format!("Job {name} {what}")).shown_by(Some(task))
     };
+    // Its tasks were stopped, so only its record shows that it has failed.
+    let is_verdict = |result| !matches!(result, RunResult::Running | RunResult::Stopped);
+    let verdict = job.runs.iter().rfind(|record| is_verdict(record.result));
+    if let Some(record) = verdict.filter(|record| record.result == RunResult::TimedOut) {
+        let (number, began) = (record.number, record.started.rfc3339());
+        let title = format!("Job {name} has exceeded its time limit");
+        let timed_out = Problem::of_service("service", job, &title)
+            .because([format!("Its run of {began} was stopped: {}.", record.reason)])
+            .remedy(
+                "Its output may say why. If it needs longer, raise its time limit.",
+                &format!("weft job logs {name} {number}"),
+            );
+        return Some(timed_out);
+    }
     let logs = format!("weft service logs {name}");
     let replicas = replicas(state, job);
     // The next scheduled run does not end the problem by starting, only by succeeding.
@@ -35,11 +49,12 @@ pub(super) fn problem(state: &State, job: &Service, now: Timestamp) -> Option<Pr
         let command = format!("weft service ps {name}");
         return Some(problem("cannot start", task).remedy("Provide what it waits for.", &command));
     }
-    // The first run begins with the job, perhaps just before a scheduled time.
+    // A user may have started the run just before a scheduled time.
     let schedule = job.spec.schedule.as_ref().filter(|_| run.skipped.is_some())?;
     let next = schedule.next_after(run.started)?;
-    let is_late =
-        run.iteration > 1 || now.since(run.started) >= schedule.next_after(next)?.since(next);
+    let record = job.runs.last().filter(|record| record.number == run.iteration);
+    let is_late = record.is_some_and(|record| record.trigger == RunTrigger::Schedule)
+        || now.since(run.started) >= schedule.next_after(next)?.since(next);
     let task = wanted().next().filter(|_| is_late)?;
     let began = run.started.rfc3339();
     let overdue = problem("has not finished in time", task)
