@@ -81,7 +81,8 @@ pub fn settings(spec: &ServiceSpec, network_names: &NetworkNames) -> Vec<Setting
         hostname,
         limits,
         reservations,
-        restart,
+        // A schedule limits its attempts.
+        restart: _,
         constraints,
         preferences,
         max_per_node,
@@ -134,9 +135,9 @@ pub fn settings(spec: &ServiceSpec, network_names: &NetworkNames) -> Vec<Setting
         ("Placement", placement),
     ];
     let life_cycle = vec![
-        ("Schedule (UTC)", many(schedule)),
+        ("Schedule", many(schedule)),
         ("Health check", health.as_ref().map(life_cycle::health_check).unwrap_or_default()),
-        ("Restart", vec![life_cycle::restart(restart)]),
+        ("Restart", vec![life_cycle::restart(&spec.restart_policy(task))]),
         ("Stop", many([life_cycle::stop(stop_signal.as_deref(), *stop_grace)])),
         ("Update", many([life_cycle::update(update)])),
         ("Rollback", many([life_cycle::update(rollback)])),

@@ -20,6 +20,7 @@ pub(super) fn register(fake: FakeCluster, state: &Shared) -> FakeCluster {
         .handles("RemoveService", state.control(remove_service))
         .handles("StopService", state.control(stop_service))
         .handles("StartService", state.control(start_service))
+        .handles("RunJob", state.control(run_job))
         .handles("ListServices", state.control(list_services))
         .handles("ListTasks", state.control(list_tasks))
         .handles("CreateNetwork", state.control(create_network))
@@ -149,6 +150,27 @@ fn start_service(
 ) -> Result<wire::StartServiceResponse, Status> {
     let service = set_stopped(state, &request.target, false)?;
     Ok(wire::StartServiceResponse { service: Some(service) })
+}
+
+/// Starts a run that has failed at once.
+fn run_job(
+    state: &mut State,
+    request: wire::RunJobRequest,
+) -> Result<wire::RunJobResponse, Status> {
+    let job = state
+        .services
+        .iter_mut()
+        .find(|s| is_named(s, &request.target))
+        .ok_or_else(|| no_service(&request.target))?;
+    let number = job.runs.last().map_or(1, |last| last.number + 1);
+    job.runs.push(wire::RunRecord {
+        number,
+        trigger: wire::RunTrigger::Manual.into(),
+        result: wire::RunResult::Failed.into(),
+        exit_code: Some(3),
+        ..wire::RunRecord::default()
+    });
+    Ok(wire::RunJobResponse { service_id: job.id.clone(), number })
 }
 
 fn list_services(

@@ -15,6 +15,7 @@ mod explain;
 mod forward;
 mod image;
 mod issuer;
+mod job;
 mod login;
 mod network;
 mod node;
@@ -79,6 +80,9 @@ pub enum Command {
     /// Manage stacks (services deployed from Compose files)
     #[command(subcommand)]
     Stack(Box<stack::StackCommand>),
+    /// List and start the runs of scheduled jobs (cron jobs)
+    #[command(subcommand)]
+    Job(job::JobCommand),
     /// Manage HTTP routes
     #[command(subcommand)]
     Route(Box<route::RouteCommand>),
@@ -203,6 +207,7 @@ async fn dispatch(context: &CliContext, command: Command) -> anyhow::Result<Exit
         Command::Stats(args) => stats::run(context, &args).await?,
         Command::Console(args) => console::run(context, &args).await?,
         Command::Events(args) => events::run(context, &args).await?,
+        Command::Job(command) => job::run(context, command).await?,
         Command::Service(command) => service::run(context, *command).await?,
         Command::Stack(command) => stack::run(context, *command).await?,
     }

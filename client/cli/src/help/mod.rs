@@ -13,7 +13,7 @@ use std::fmt::Write;
 
 /// Commands that are in no group are listed last.
 const GROUPS: [(&str, &[&str]); 6] = [
-    ("Application commands", &["stack", "service", "route", "run", "exec", "cp", "forward"]),
+    ("Application commands", &["stack", "service", "job", "route", "run", "exec", "cp", "forward"]),
     (
         "Resource commands",
         &["volume", "backup", "secret", "config", "network", "dns", "image", "registry"],

@@ -13,6 +13,7 @@ pub mod finding;
 mod golden_tests;
 pub(crate) mod host_certificate;
 pub(crate) mod image;
+pub(crate) mod job;
 pub(crate) mod join_token;
 pub(crate) mod json;
 pub(crate) mod keys;

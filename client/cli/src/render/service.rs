@@ -65,6 +65,9 @@ pub(crate) struct ServiceRow {
     /// What tasks use instead of `image`, `command` and the newest secrets and configs.
     #[serde(flatten)]
     pub(crate) in_use: InUse,
+    /// It is a scheduled job that has not run yet.
+    #[serde(skip)]
+    awaits_first_run: bool,
     /// Show the ID and command in full.
     #[serde(skip)]
     pub(crate) whole: bool,
@@ -103,6 +106,7 @@ fn row((service, counts, in_use): &(Service, Counts, InUse)) -> ServiceRow {
         next_run: None,
         stopped: service.stopped,
         in_use: in_use.clone(),
+        awaits_first_run: service.awaits_first_run(),
         whole: false,
     }
 }
@@ -211,6 +215,7 @@ pub(crate) fn replicas(row: &ServiceRow) -> String {
         return format!("{}/{} stopped", row.running, row.replicas);
     }
     let numbers = match row.completed {
+        _ if row.awaits_first_run => "0/0 not run yet".to_owned(),
         Some(completed) => format!("{completed}/{} completed", row.replicas),
         None => format!("{}/{}", row.running, row.replicas),
     };
@@ -229,7 +234,7 @@ pub(crate) fn next_run(service: &Service, now: Timestamp) -> Option<Timestamp> {
 /// Maximum length of a command in the table.
 const MAX_COMMAND_LENGTH: usize = 40;
 
-fn shortened(text: &str) -> String {
+pub(super) fn shortened(text: &str) -> String {
     if text.chars().count() <= MAX_COMMAND_LENGTH {
         return text.to_owned();
     }
@@ -272,9 +277,9 @@ pub(crate) fn first_run(service: &Service, now: Timestamp) -> Option<String> {
     let name = &service.spec.name;
     Some(match next_run(service, now) {
         Some(next) => format!(
-            "{name} runs once now, and next at {} on its schedule ({schedule}, UTC)",
+            "{name} first runs at {} on its schedule ({schedule}); \"weft job run {name}\" runs it now",
             time::rfc3339(next)
         ),
-        None => format!("{name} runs once now; its schedule ({schedule}) has no future run"),
+        None => format!("the schedule of {name} ({schedule}) has no future run"),
     })
 }

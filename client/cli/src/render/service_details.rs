@@ -28,8 +28,8 @@ const OPTIONAL: [&str; 14] = [
 ];
 
 /// The settings that a line with another label shows.
-const SHOWN_ELSEWHERE: [&str; 6] =
-    ["Service labels", "Digest", "Pull", "Entrypoint", "Published ports", "Schedule (UTC)"];
+const SHOWN_ELSEWHERE: [&str; 5] =
+    ["Service labels", "Digest", "Pull", "Entrypoint", "Published ports"];
 
 /// Scripts may read these lines, so their labels, order and wording stay. Whatever they leave out
 /// follows them.
@@ -138,6 +138,9 @@ fn run(service: &Service) -> String {
     let Some(run) = service.run else {
         return String::new();
     };
+    if service.awaits_first_run() {
+        return "none yet".to_owned();
+    }
     let since = match run.started.as_millis() {
         0 => String::new(),
         _ => format!(" since {}", time::rfc3339(run.started)),

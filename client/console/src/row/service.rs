@@ -145,7 +145,7 @@ impl ServiceRow {
             networks: task.networks.into_iter().map(|on| on.network_id).collect(),
             update,
             schedule: spec.schedule,
-            last_run: service.run.map_or(0, |run| run.started_ms),
+            last_run: service.run.filter(|run| run.iteration > 0).map_or(0, |run| run.started_ms),
             next_run: next_run.map_or(0, Timestamp::as_millis),
             changed,
             has_previous: service.previous.is_some(),

@@ -132,16 +132,42 @@ fn a_job_completes_after_a_retry_and_a_scheduled_one_waits_for_its_time() -> any
         let row = listed(&cluster, "sum").ok()?;
         (row["completed"] == 2 && row["replicas"] == 2).then_some(())
     })?;
-    // The first run starts immediately; the next one follows the schedule.
-    let flags = ["--mode", "replicated-job", "--schedule", "0 0 1 1 *"];
-    create(manager, "tidy", &flags, "exit 0")?;
+    // Nothing runs before its time, unless a user asks for it.
+    let flags = ["--mode", "replicated-job", "--schedule", "CRON_TZ=Europe/Paris 0 0 1 1 *"];
+    create(manager, "tidy", &flags, "echo tidied")?;
     let first = inspected(&cluster, "tidy")?;
     assert!(first["next_run"].as_i64() > Some(0), "{first}");
+    assert_eq!(first["run"]["iteration"], 0);
     manager.weft_ok(&["service", "update", "--force", "tidy"])?;
-    assert_eq!(inspected(&cluster, "tidy")?["run"]["iteration"], 2);
+    assert_eq!(inspected(&cluster, "tidy")?["run"]["iteration"], 1);
+    run_on_request(&cluster)?;
     let refused = manager.weft(&["service", "update", "--restart-condition", "any", "tidy"])?;
     assert!(refused.stderr.contains("exited successfully is done"), "{}", refused.stderr);
     cluster.down()
+}
+
+/// Gives the scheduled job `tidy`, which has succeeded once, runs with each kind of result.
+fn run_on_request(cluster: &Cluster) -> anyhow::Result<()> {
+    let manager = cluster.first_manager();
+    let run = |option: &str, script: &str| {
+        manager.weft_ok(&["service", "update", "-d", option, "tidy", "--", "sh", "-c", script])?;
+        anyhow::Ok(manager.weft(&["job", "run", "tidy"])?)
+    };
+    // Its six attempts take the place of the first run's task in the task history.
+    manager.weft_ok(&["service", "update", "-d", "--restart-delay=10ms", "tidy"])?;
+    let failed = run("--restart-max-attempts=5", "echo broken; exit 3")?;
+    assert!(!failed.status.success() && failed.stderr.contains("exit code 3"), "{}", failed.stderr);
+    let slow = run("--run-timeout=1s", "exec sleep 1000")?;
+    assert!(!slow.status.success() && slow.stderr.contains("time limit"), "{}", slow.stderr);
+    let good = run("--run-timeout=0", "echo mended")?;
+    assert!(good.status.success(), "{}", good.stderr);
+
+    let listed = manager.weft_ok(&["job", "ls", "tidy", "--format", "{{.Result}}"])?;
+    let results: Vec<&str> = listed.lines().collect();
+    assert_eq!(results, ["next", "succeeded", "timed-out", "failed", "succeeded"]);
+    assert_eq!(manager.weft_ok(&["job", "logs", "--raw", "tidy"])?.trim(), "mended");
+    assert_eq!(manager.weft_ok(&["job", "logs", "--raw", "tidy", "1"])?.trim(), "tidied");
+    Ok(())
 }
 
 #[test]

@@ -47,10 +47,10 @@ Examples:
   weft service create --name dns --mode global --publish mode=host,published=53,target=53,protocol=udp \\
       --health-cmd 'dig +short @127.0.0.1 health.test' --health-interval 10s -- dnsmasq -k
 
-  # Run one task on every node, and a nightly job at 04:30 UTC that is retried on failure
+  # Run one task on every node, and a nightly job at 04:30 UTC that may take an hour
   weft service create --name agent --mode global -- /usr/bin/node-agent
   weft service create --name backup --mode replicated-job --schedule '30 4 * * *' \\
-      --restart-max-attempts 3 -- /usr/bin/backup
+      --run-timeout 1h -- /usr/bin/backup
 
 Data that a task writes outside a mount is lost when the task stops, including during an update.
 Use a volume for persistent data.";

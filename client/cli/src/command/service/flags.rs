@@ -10,7 +10,6 @@ use clap::{Args, ValueEnum};
 use std::time::Duration;
 use weft_proto::convert::signal_name;
 use weft_proto::label::KnownLabel;
-use weft_proto::object::FOLLOW_TAG_LABEL;
 use weft_proto::spec::{Hostname, Prefer, Schedule};
 use weft_proto::{defaults, wire};
 
@@ -56,10 +55,13 @@ pub(super) struct ServiceFlags {
     /// Number of job tasks to run concurrently (0 for all) [default: 0]
     #[arg(long, value_name = "N")]
     max_concurrent: Option<u32>,
-    /// Cron schedule in UTC on which to rerun a job after its initial run, e.g. "30 4 * * *" or
-    /// @daily (empty to remove the schedule) [default: run once]
+    /// Cron schedule on which to run a job, e.g. "30 4 * * *" or @daily; in UTC, or in a time zone as in
+    /// "CRON_TZ=Europe/Paris 30 4 * * *" (empty to remove the schedule) [default: run once]
     #[arg(long, value_name = "CRON", value_parser = schedule)]
     schedule: Option<String>,
+    /// Time limit for each run of a scheduled job, e.g. 30m (0 for none) [default: 0]
+    #[arg(long, value_name = "DURATION", value_parser = weft_units::duration)]
+    run_timeout: Option<Duration>,
     /// Check the image's tag at this interval, e.g. 5m, and update the service when the tag has moved
     /// (0 to stop) [default: 0]
     #[arg(long, value_name = "DURATION", value_parser = weft_units::duration)]
@@ -95,7 +97,8 @@ pub(super) struct ServiceFlags {
     /// Delay between restart attempts, e.g. 5s [default: 5s]
     #[arg(long, value_name = "DURATION", value_parser = weft_units::millis)]
     restart_delay: Option<u64>,
-    /// Maximum number of restarts within the restart window (0 for unlimited) [default: 0]
+    /// Maximum number of restarts within the restart window (0 for unlimited, or for 2 in each run of a
+    /// scheduled job) [default: 0]
     #[arg(long, value_name = "N")]
     restart_max_attempts: Option<u32>,
     /// Window used to evaluate the restart policy, e.g. 1m (0 for unlimited) [default: 0]
@@ -150,6 +153,15 @@ fn set<T>(place: &mut T, value: Option<T>) {
     }
 }
 
+/// Sets a label if its option was given. Zero removes it.
+fn set_duration_label(spec: &mut wire::ServiceSpec, label: KnownLabel, value: Option<Duration>) {
+    if let Some(duration) = value {
+        spec.labels.retain(|other| other.key != label.key());
+        let label = wire::Label { key: label.key().to_owned(), value: time::span(duration) };
+        spec.labels.extend((!duration.is_zero()).then_some(label));
+    }
+}
+
 impl ServiceFlags {
     /// Reports whether an image was given.
     pub(super) fn has_image(&self) -> bool {
@@ -161,12 +173,8 @@ impl ServiceFlags {
     /// # Errors
     /// An option requires another one.
     pub(super) fn apply(self, spec: &mut wire::ServiceSpec) -> anyhow::Result<()> {
-        if let Some(interval) = self.follow_tag {
-            spec.labels.retain(|label| label.key != FOLLOW_TAG_LABEL);
-            let label =
-                wire::Label { key: FOLLOW_TAG_LABEL.to_owned(), value: time::span(interval) };
-            spec.labels.extend((!interval.is_zero()).then_some(label));
-        }
+        set_duration_label(spec, KnownLabel::FollowTag, self.follow_tag);
+        set_duration_label(spec, KnownLabel::RunTimeout, self.run_timeout);
         let task = spec.task.get_or_insert_default();
         set(&mut task.working_dir, self.workdir);
         set(&mut task.user, self.user);

@@ -1,6 +1,7 @@
-//! `weft service logs` and `weft stack logs`.
+//! `weft service logs`, `weft stack logs` and `weft job logs`.
 
 mod context;
+mod one_run;
 mod pretty;
 mod reconnect;
 mod service_names;
@@ -12,6 +13,7 @@ use crate::render::task::NodeNames;
 use crate::render::time;
 use clap::Args;
 use context::Matches;
+use one_run::RunTasks;
 use reconnect::LogStream;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -42,6 +44,19 @@ pub(crate) struct StackLogsArgs {
     /// Show only these services, named as in the stack's file or in full
     #[arg(value_name = "SERVICE")]
     services: Vec<String>,
+    #[command(flatten)]
+    options: LogOptions,
+}
+
+/// Options of `weft job logs`.
+#[derive(Debug, Args)]
+pub(crate) struct JobLogsArgs {
+    /// Name, ID or unique ID prefix of the job's service
+    #[arg(value_name = "JOB")]
+    target: String,
+    /// Number of the run, as in `weft job ls` [default: the last run]
+    #[arg(value_name = "RUN")]
+    number: Option<u64>,
     #[command(flatten)]
     options: LogOptions,
 }
@@ -127,24 +142,36 @@ struct Sources {
 }
 
 pub(super) async fn run(context: &CliContext, args: LogsArgs) -> anyhow::Result<()> {
+    let client = context.connect().await?.with_read_options(args.options.read);
     let request = request(&args.options, context.now());
-    show(context, &args.options, wire::ServiceLogsRequest { target: args.target, ..request }, &[])
-        .await
+    let request = wire::ServiceLogsRequest { target: args.target, ..request };
+    show(context, client, &args.options, request, &[], None).await
 }
 
 pub(crate) async fn of_stack(context: &CliContext, args: StackLogsArgs) -> anyhow::Result<()> {
+    let client = context.connect().await?.with_read_options(args.options.read);
     let (stack, request) = (args.stack.to_string(), request(&args.options, context.now()));
-    show(context, &args.options, wire::ServiceLogsRequest { stack, ..request }, &args.services)
-        .await
+    let request = wire::ServiceLogsRequest { stack, ..request };
+    show(context, client, &args.options, request, &args.services, None).await
+}
+
+pub(crate) async fn of_job(context: &CliContext, args: &JobLogsArgs) -> anyhow::Result<()> {
+    let client = context.connect().await?.with_read_options(args.options.read);
+    let (job, _) = fetch::service(&client, &args.target).await?;
+    let mut request = request(&args.options, context.now());
+    request.target = job.id.to_string();
+    let tasks = RunTasks::select(&job, args.number, &mut request)?;
+    show(context, client, &args.options, request, &[], Some(&tasks)).await
 }
 
 async fn show(
     context: &CliContext,
+    client: Client,
     args: &LogOptions,
     mut request: wire::ServiceLogsRequest,
     services: &[String],
+    of_run: Option<&RunTasks>,
 ) -> anyhow::Result<()> {
-    let client = context.connect().await?.with_read_options(args.read);
     let mut sources = Sources::default();
     let mut matches = None;
     if let Some(around) = args.around {
@@ -162,12 +189,16 @@ async fn show(
     let (mut is_incomplete, mut has_output) = (false, false);
     while let Some(line) = lines.next().await? {
         let service = line.task_name.rsplit_once('.').map(|(service, _)| service);
-        if service.is_some_and(|it| !selected.is_empty() && !selected.contains(it)) {
+        if service.is_some_and(|it| !selected.is_empty() && !selected.contains(it))
+            || of_run.is_some_and(|tasks| !tasks.shows(&line))
+        {
             continue;
         }
         match line.mark() {
             wire::LogMark::PastEnd => continue,
-            wire::LogMark::Replaced if args.raw || args.grep.is_some() => continue,
+            wire::LogMark::Replaced if args.raw || args.grep.is_some() || of_run.is_some() => {
+                continue;
+            }
             wire::LogMark::Replaced | wire::LogMark::Unspecified => {}
             wire::LogMark::Missing => is_incomplete = true,
         }
@@ -187,6 +218,9 @@ async fn show(
         has_output || !is_incomplete,
         "no lines to show, and some logs could not be read: see above, and \"weft node ls\""
     );
+    if of_run.is_some() && !has_output {
+        eprintln!("weft: the run has written no such lines, or its nodes no longer keep them");
+    }
     Ok(())
 }
 
