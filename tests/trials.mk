@@ -23,7 +23,7 @@ GUESTS := binary(end_to_end) & test(/^[a-z]+::(services|encryption|balancers|exp
 
 .PHONY: release-check test-stalled guests engines console check-deploy arm64 emulated first-evening upgrade \
 	applications move-in verdicts stacks compose-judge traefik-judge swarm-judge swarm-tools docker-py discovery from-swarm log-shipping \
-	sim chaos soak releases nat outages fuzz data figures bench cost large
+	schedules sim chaos soak releases nat outages fuzz data figures bench cost large
 
 ## Before a release
 
@@ -143,6 +143,14 @@ log-shipping: deps ## ship the output of tasks with examples/log-shipping
 	$(IGNORED) logs::the_example_ships
 
 ## Faults and soak tests
+
+schedules: ## compare a year of scheduled runs in five time zones with cronsim's [RECORD=1 records those anew, with pip]
+ifdef RECORD
+	python3 -m venv $(TARGET_DIR)/cronsim
+	$(TARGET_DIR)/cronsim/bin/pip install --quiet --upgrade cronsim tzdata
+	$(TARGET_DIR)/cronsim/bin/python tests/scripts/record-cron-times.py >manager/core/src/orchestrator/tests/cron_times.txt
+endif
+	$(CARGO) test --locked -p weft-core --lib orchestrator::tests::calendar -- --include-ignored
 
 sim: ## simulate whole clusters in one process: SEEDS=200 [SEED=1] [SYNC=1000]
 	@RUSTFLAGS="--cfg tokio_unstable" $(CARGO) run --locked -q --profile sim --target-dir $(TARGET_DIR)/sim \

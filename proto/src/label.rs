@@ -53,6 +53,8 @@ labels! {
     Prefer = "weft.prefer",
     /// Of a job: its cron schedule.
     Schedule = "weft.schedule",
+    /// Of a scheduled job: the time limit of each run.
+    RunTimeout = "weft.run-timeout",
     /// Of a service: how long its tasks wait for a node that is down.
     RescheduleDelay = "weft.reschedule-delay",
     /// Of a service: whether its tasks may start for longer than the retries of their health check.

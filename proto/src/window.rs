@@ -6,7 +6,9 @@ use crate::migrate::Generation;
 use crate::object::{Allowance, Cluster, NestedVolumes, Object, ReleaseStep, Service, TaskStatus};
 use crate::protocol::ProtocolVersion;
 use crate::reason::TaskReason;
-use crate::spec::{FileRef, KeptLabel, ServiceSpec, TaskSpec};
+use crate::spec::{
+    FileRef, KeptLabel, Labels, Mount, MountSource, Schedule, ServiceSpec, TaskSpec,
+};
 use crate::{Name, wire};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
@@ -229,6 +231,7 @@ const NEW_FIELDS: &[(&str, Uses)] = &[
         let keeps = |step: &ReleaseStep| !step.keeps_versions.is_empty();
         matches!(object, Object::Release(it) if it.services.iter().any(keeps))
     }),
+    ("Service.runs", |object| matches!(object, Object::Service(it) if !it.runs.is_empty())),
     ("FileReference.variable", |object| has_file(object, FileRef::is_variable)),
     ("FileReference.has_variables", |object| has_file(object, FileRef::has_variables)),
 ];
@@ -243,10 +246,29 @@ fn has_file(object: &Object, is_such: fn(&FileRef) -> bool) -> bool {
 }
 
 /// The same for values of older fields that 0.6.0 cannot read.
-const NEW_VALUES: &[(&str, Uses)] = &[("the allowance of a network or a secret", |object| {
-    let is_new = |it: &Allowance| matches!(it, Allowance::Network(_) | Allowance::Secret(_));
-    matches!(object, Object::User(user) if user.allow.iter().any(is_new))
-})];
+const NEW_VALUES: &[(&str, Uses)] = &[
+    ("the allowance of a network or a secret", |object| {
+        let is_new = |it: &Allowance| matches!(it, Allowance::Network(_) | Allowance::Secret(_));
+        matches!(object, Object::User(user) if user.allow.iter().any(is_new))
+    }),
+    ("the time zone of a schedule", has_time_zone),
+];
+
+/// Checks whether the schedule of a job, or that of a volume's backups, names a time zone.
+fn has_time_zone(object: &Object) -> bool {
+    let in_labels = |labels: &Labels| {
+        labels.get(KnownLabel::BackupSchedule.key()).is_some_and(|it| Schedule::names_zone(it))
+    };
+    let in_mount =
+        |mount: &Mount| matches!(&mount.source, MountSource::Volume(it) if in_labels(&it.labels));
+    let in_spec = |spec: &ServiceSpec| {
+        spec.schedule.as_ref().is_some_and(Schedule::has_zone)
+            || spec.task.mounts.iter().any(in_mount)
+    };
+    matches!(object, Object::Service(it) if in_spec(&it.spec))
+        || matches!(object, Object::Volume(it) if in_labels(&it.spec.labels))
+        || matches!(object, Object::Release(it) if it.specs().any(|(_, spec)| in_spec(spec)))
+}
 
 /// Names a field of an object that the previous release would drop, or could not read.
 pub fn new_field(object: &Object) -> Option<&'static str> {

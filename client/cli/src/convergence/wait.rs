@@ -111,7 +111,7 @@ pub(crate) async fn converge(
     args: &WaitArgs,
     service: &Service,
 ) -> anyhow::Result<()> {
-    if args.detach {
+    if args.detach || service.awaits_first_run() {
         return Ok(());
     }
     reach(context, client, args, service, Goal::of(service)).await

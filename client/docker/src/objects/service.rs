@@ -130,13 +130,16 @@ impl Service {
             // The templates of tools such as shepherd fail without it.
             .or_else(|| service.docker.is_none().then(|| spec.clone()));
         let is_job = Mode::from(&stored).is_job();
+        let is_scheduled = !stored.schedule.is_empty();
         Service {
             id: service.id,
             meta: Some(object_version::of_spec(service.meta, service.spec_version)).into(),
             previous_spec,
             endpoint,
             update_status: if service.stopped {
-                Some(nothing_to_wait_for())
+                Some(nothing_to_wait_for("the service is stopped"))
+            } else if is_scheduled && service.run.is_some_and(|run| run.closed) {
+                Some(nothing_to_wait_for("the job waits for its next scheduled time"))
             } else {
                 service
                     .update
@@ -152,7 +155,7 @@ impl Service {
                 let run = service.run.unwrap_or_default();
                 JobStatus {
                     job_iteration: Iteration { index: run.iteration },
-                    last_execution: at(run.started_ms),
+                    last_execution: at(run.started_ms).filter(|_| run.iteration > 0),
                 }
             }),
             spec,
@@ -193,13 +196,13 @@ impl Endpoint {
     }
 }
 
-/// Releases clients that wait after updating a stopped service, whose tasks will not start.
-fn nothing_to_wait_for() -> UpdateStatus {
+/// Releases clients that wait after writing a service whose tasks will not start now.
+fn nothing_to_wait_for(why: &str) -> UpdateStatus {
     UpdateStatus {
         state: "completed",
         started_at: None,
         completed_at: None,
-        message: "the service is stopped".to_owned(),
+        message: why.to_owned(),
     }
 }
 

@@ -1,8 +1,10 @@
 //! Tests scenarios as golden scripts (`../scripts/*.script`), and in code where that is simpler.
 
+mod calendar;
 mod commands;
 mod incremental;
 mod large_services;
+mod scheduled_runs;
 mod script;
 mod stopped;
 mod world;
