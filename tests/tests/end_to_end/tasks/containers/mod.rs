@@ -3,6 +3,7 @@
 mod compose_keys;
 mod example_stacks;
 mod ordered_stack;
+mod published_site;
 mod reboot;
 mod relative_binds;
 mod routed_stack;
