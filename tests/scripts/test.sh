@@ -24,7 +24,7 @@ subject() {
     cluster) crates='package(/^weft-(manager|core|commands|raft|pki|history|sim|chaos)$/)' ;;
     data) crates='package(/^weft-(snapshot|restic|archive)$/) | test(volume) | test(backup)' ;;
     docker) crates='package(weft-docker)' ;;
-    http) crates='package(/^weft-(router|routes|http)$/) | test(http_rout)' ;;
+    http) crates='package(/^weft-(router|routes|http|probes)$/) | test(http_rout)' ;;
     install) crates='package(/^weft(-rig)?$/) | binary(released)' ;;
     monitoring) crates='package(weft-console) | test(/^(problems|notifications|metrics|doctor)::/)' ;;
     network) crates='package(/^weft-(worker-network|kernel|wireguard|tun)$/) | binary(/^(dataplane|ingress|services_in_guests)$/)' ;;

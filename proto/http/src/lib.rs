@@ -4,12 +4,14 @@
 //! may be reached without TLS.
 #![forbid(unsafe_code)]
 
+mod any_certificate;
 mod client;
 mod connection;
 mod happy_eyeballs;
 mod proxy;
 mod user_agent;
 
+pub use any_certificate::any_certificate;
 pub use client::{HttpsClient, pem_roots, send_without_tls, system_roots};
 pub use connection::{buffer, exchange, send};
 pub use happy_eyeballs::race;

@@ -2,7 +2,7 @@
 
 use crate::accept::Shared;
 use crate::completed_request::Exchange;
-use crate::samples::{self, Sample, Samples};
+use crate::samples;
 use crate::state::RoutedService;
 use crate::task_traffic::TaskTraffic;
 use std::collections::{BTreeMap, HashSet};
@@ -10,6 +10,7 @@ use std::fmt::{Display, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+use weft_probes::{Sample, Samples};
 use weft_proto::TaskId;
 use weft_proto::stats::CLIENT_GONE;
 use weft_proto::time::Timestamp;

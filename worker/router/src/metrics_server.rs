@@ -1,8 +1,7 @@
 //! Serves the metrics as `GET /metrics`, and samples of requests as `POST /samples`, over a Unix socket.
 
 use crate::metrics::Metrics;
-use crate::probe::Prober;
-use crate::samples;
+use crate::probe::RouteProber;
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{Method, Request, Response, StatusCode};
@@ -17,17 +16,16 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::UnixListener;
 use tokio::time::sleep;
+use weft_probes::thin;
 use weft_proto::wire;
 
 /// Prometheus' text format.
 const TEXT_FORMAT: &str = "text/plain; version=0.0.4; charset=utf-8";
-/// Maximum number of samples of visitors in a response, and of probes.
-const MAX_SAMPLES: usize = 8_000;
 /// Backoff after `accept` fails.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Serves until the future is dropped.
-pub(crate) async fn serve(listener: UnixListener, metrics: Metrics, prober: Arc<Prober>) {
+pub(crate) async fn serve(listener: UnixListener, metrics: Metrics, prober: Arc<RouteProber>) {
     loop {
         let Ok((stream, _)) = listener.accept().await else {
             sleep(ACCEPT_BACKOFF).await;
@@ -56,17 +54,18 @@ pub(crate) async fn serve(listener: UnixListener, metrics: Metrics, prober: Arc<
     }
 }
 
-fn sample(metrics: &Metrics, prober: &Prober, query: wire::SampleQuery) -> wire::RequestSamples {
-    query.probes.into_iter().for_each(|probe| prober.start(probe));
-    let limit = (MAX_SAMPLES / query.services.len().max(1)).clamp(1, 2 * samples::KEPT);
+fn sample(
+    metrics: &Metrics,
+    prober: &RouteProber,
+    query: wire::SampleQuery,
+) -> wire::RequestSamples {
+    prober.start(query.probes);
+    let services = query.services.len();
     let samples = query
         .services
         .iter()
         .flat_map(|service| [metrics.samples(service), prober.samples(service)])
-        .flat_map(|all| {
-            let step = all.len().div_ceil(limit).max(1);
-            all.into_iter().rev().step_by(step)
-        })
+        .flat_map(|all| thin(all, services))
         .collect();
     wire::RequestSamples { samples }
 }

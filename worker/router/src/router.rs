@@ -8,7 +8,7 @@ use crate::draining::Drains;
 use crate::hot_restart::Predecessor;
 use crate::listeners::Ports;
 use crate::metrics::{Metrics, RequestCounts};
-use crate::probe::Prober;
+use crate::probe::RouteProber;
 use crate::process::Clock;
 use crate::recorder::ThreadRecorder;
 use crate::services::{Changes, Services};
@@ -131,7 +131,7 @@ impl Router {
             started: clock().into(),
         };
         let threads = Threads::start(&shared, recorders.collect()).map_err(RouterError::Start)?;
-        let prober = Arc::new(Prober::new(threads.loopback()));
+        let prober = Arc::new(RouteProber::new(threads.loopback()));
         let metrics = metrics_server::serve(listen(dir, METRICS)?, metrics, prober);
         let now = Instant::now();
         Ok(Self {

@@ -8,7 +8,7 @@ use weft_proto::assignment::Assignment;
 use weft_proto::{TaskId, wire};
 
 async fn samples(router: &TestRouter, probes: Vec<wire::Probe>) -> Vec<wire::RequestSample> {
-    let query = wire::SampleQuery { services: vec!["s1".to_owned()], probes };
+    let query = wire::SampleQuery { services: vec!["s1".to_owned()], probes, ..Default::default() };
     let stream = UnixStream::connect(router.dir().join("metrics.sock")).await.unwrap();
     let request = http::Request::post("/samples").body(query.encode_to_vec()).unwrap();
     let response = weft_http::exchange(stream, request, usize::MAX).await.unwrap();
@@ -39,6 +39,7 @@ async fn a_probe_reaches_its_task_and_passes_no_guard() {
             url: "http://a.test/".to_owned(),
             task_id: task_id.clone(),
             count: 1,
+            port: 0,
         };
         samples(&router, vec![probe]).await;
         until("it is answered", async || samples(&router, Vec::new()).await.len() > 1).await;
