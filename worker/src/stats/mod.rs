@@ -6,6 +6,7 @@
 
 mod archive;
 mod history;
+mod port_probes;
 mod reading;
 mod report;
 mod sample;
@@ -30,6 +31,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use traffic::{Traffic, TrafficMeter};
 use weft_desired::Desired;
+use weft_probes::Prober;
 use weft_proto::metrics::Registry;
 use weft_proto::stats::{POINTS, RECENT_POINTS, Range, SETTLE, STEP, last_step_end};
 use weft_proto::time::{Clock, Timestamp};
@@ -89,6 +91,7 @@ pub struct Sampler {
     /// When the router was last asked. Held meanwhile, so that its counters arrive in order.
     router_asked: tokio::sync::Mutex<Option<Instant>>,
     archive: Arc<tokio::sync::Mutex<Archive>>,
+    port_prober: Prober,
 }
 
 impl Sampler {
@@ -100,6 +103,7 @@ impl Sampler {
             traffic: Mutex::new(TrafficMeter::new(config.clock.timestamp())),
             router_asked: Default::default(),
             archive: Arc::new(tokio::sync::Mutex::new(Archive::new(config.dir.clone()))),
+            port_prober: Prober::default(),
             config: Arc::new(config),
         }
     }
@@ -123,8 +127,10 @@ impl Sampler {
         desired: &Desired,
     ) -> wire::NodeStats {
         if let Some(query) = &request.samples {
-            let samples = timeout(ROUTER_TIMEOUT, self.request_samples(query)).await.ok().flatten();
-            return wire::NodeStats { samples, ..wire::NodeStats::default() };
+            let routed = timeout(ROUTER_TIMEOUT, self.request_samples(query)).await.ok().flatten();
+            let mut all = routed.unwrap_or_default();
+            all.samples.extend(port_probes::sample(&self.port_prober, query, desired));
+            return wire::NodeStats { samples: Some(all), ..wire::NodeStats::default() };
         }
         let end =
             history::end(self.config.clock.timestamp(), Timestamp::from_millis(request.now_ms));
