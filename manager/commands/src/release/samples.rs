@@ -1,4 +1,4 @@
-//! Holds the samples of requests that the routers have reported.
+//! Holds the samples of requests that the nodes have reported.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,7 +13,7 @@ pub(super) struct Sample {
     /// When it began.
     pub(super) at: Timestamp,
     pub(super) endpoint: HttpEndpoint,
-    /// `None` if the router has answered itself.
+    /// `None` if the router has answered itself, or a port has given no answer.
     pub(super) task: Option<TaskId>,
     pub(super) status: u16,
 }
@@ -40,7 +40,7 @@ impl Sample {
     }
 }
 
-/// The samples of all routers.
+/// The samples of all nodes.
 #[derive(Debug, Default)]
 pub struct Traffic {
     /// When they were asked for.

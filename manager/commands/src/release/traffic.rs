@@ -1,11 +1,12 @@
-//! Judges the routes of a stack, by comparing their answers with those before the release.
+//! Judges the sites of a stack, by comparing their answers with those before the release.
 //!
-//! The routers keep the samples and the release keeps the baseline, so any leader comes to the same result.
+//! The nodes keep the samples and the release keeps the baseline, so any leader comes to the same result.
 
 use crate::release::error_rate::{self, Errors};
 use crate::release::members::changes_spec;
 use crate::release::probes::{self, BASELINE_PROBES};
 use crate::release::samples::{Sample, Traffic};
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use weft_core::store::State;
@@ -20,10 +21,8 @@ const BASELINE_DEADLINE: Duration = Duration::from_secs(5);
 const PROBE_DEADLINE: Duration = Duration::from_secs(2 * PROBE_TIMEOUT.as_secs() + 5);
 /// How long after the last change it waits for errors to become certain, or to pass.
 const DOUBT_DEADLINE: Duration = Duration::from_secs(60);
-/// Maximum number of endpoints in the baselines of a release.
-const MAX_ENDPOINTS: usize = 512;
 
-/// What the routes say about a step, in the order of precedence.
+/// What the answers say about a step, in the order of precedence.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Finding {
     /// Too little, so far.
@@ -33,81 +32,241 @@ pub(super) enum Finding {
     Failed(String),
 }
 
-/// Gives the routed steps their baselines. Returns false while it waits for probes.
+/// Gives the watched steps their baselines. Returns false while it waits for probes.
 pub(super) fn measure(state: &State, release: &mut StackRelease, traffic: &Traffic) -> bool {
-    let is_urgent =
-        release.goes_back() || traffic.at.since(release.meta.updated_at) > BASELINE_DEADLINE;
-    let mut measured = BTreeMap::new();
-    for step in probes::routed(state, release).filter(|it| it.baseline.is_none()) {
-        let baseline = baseline(state, release, step, traffic);
-        let is_complete = probed(state, step).all(|endpoint| {
-            baseline.get(&endpoint).is_some_and(|it| it.requests >= BASELINE_PROBES)
-                || traffic
-                    .since(step, release.meta.created_at)
-                    .any(|it| it.endpoint == endpoint && it.task.is_none())
-        });
-        let is_asked = traffic.at > release.meta.created_at;
-        if !(is_asked && (is_complete || is_urgent)) && began(release).is_none() {
-            return false;
-        }
-        measured.insert(step.id, baseline);
+    let Some(measured) = Comparison::of(state, release, traffic).measure() else { return false };
+    for (at, baseline) in measured {
+        release.services.update(at, |step| step.baseline = Some(baseline));
     }
-    release.services.update_all(|step| {
-        step.baseline = step.baseline.take().or(measured.remove(&step.id));
-    });
     true
 }
 
-fn probed(state: &State, step: &ReleaseStep) -> impl Iterator<Item = HttpEndpoint> {
-    probes::of_step(state, step)
-        .into_iter()
-        .flatten()
-        .map(|(_, it)| HttpEndpoint { is_probe: true, name: it.endpoint })
+/// Returns the findings about the steps that have changed something.
+pub(super) fn judge(
+    state: &State,
+    release: &StackRelease,
+    traffic: &Traffic,
+) -> BTreeMap<ServiceId, Finding> {
+    let comparison = Comparison::of(state, release, traffic);
+    let mut findings = BTreeMap::new();
+    let Some(rollout) = comparison.rollout() else { return findings };
+    let mut blame = |suspect: &ReleaseStep, finding: &Finding| {
+        let worst = findings.entry(suspect.id).or_insert(Finding::Unproven);
+        *worst = finding.clone().max(worst.clone());
+    };
+    let steps = &release.services;
+    let are_all_jobs = steps.iter().all(|it| !it.has_acted() || it.spec.mode.is_job());
+    let is_suspect = |it: &&ReleaseStep| it.has_acted() && (are_all_jobs || !it.spec.mode.is_job());
+    let mut unexplained = None;
+    for step in comparison.watched.iter().filter(|it| it.has_acted() || !changes_spec(it)) {
+        let Some(finding) = comparison.of_site(&rollout, step) else { continue };
+        if step.has_acted() {
+            blame(step, &finding);
+            continue;
+        }
+        // A service that has not changed fails because of one behind it.
+        let dependencies = step.after.iter().filter_map(|it| steps.named(&it.service));
+        let suspects: Vec<_> = dependencies.filter(is_suspect).collect();
+        for suspect in &suspects {
+            blame(suspect, &finding);
+        }
+        if suspects.is_empty() {
+            unexplained = unexplained.max(Some(finding));
+        }
+    }
+    if let Some(finding) = unexplained {
+        for suspect in steps.iter().filter(is_suspect) {
+            blame(suspect, &finding);
+        }
+    }
+    findings
+}
+
+/// What all sites of a release are compared by, derived once.
+struct Comparison<'a> {
+    state: &'a State,
+    release: &'a StackRelease,
+    traffic: &'a Traffic,
+    watched: Vec<&'a ReleaseStep>,
+    /// Maximum number of endpoints of each.
+    share: usize,
+    began: Option<Timestamp>,
+}
+
+/// How far the steps have come that have changed something.
+struct Rollout {
+    began: Timestamp,
+    /// Since when no service is down for the release. Errors before that are its own doing.
+    all_up: Timestamp,
+    /// When the last new task began to run.
+    settled: Timestamp,
+    has_new_task: bool,
+    is_complete: bool,
+    is_in_doubt: bool,
+}
+
+impl<'a> Comparison<'a> {
+    fn of(state: &'a State, release: &'a StackRelease, traffic: &'a Traffic) -> Self {
+        let watched = Vec::from_iter(probes::routed(state, release));
+        let share = probes::share(watched.len());
+        Comparison { state, release, traffic, watched, share, began: began(release) }
+    }
+
+    /// Returns the baselines that steps lack, with the positions of those; `None` while it waits for probes.
+    fn measure(&self) -> Option<Vec<(usize, Baseline)>> {
+        let Comparison { release, traffic, .. } = *self;
+        let is_asked = traffic.at > release.meta.created_at;
+        let is_urgent =
+            release.goes_back() || traffic.at.since(release.meta.updated_at) > BASELINE_DEADLINE;
+        let mut measured = Vec::new();
+        for step in self.watched.iter().filter(|it| it.baseline.is_none()) {
+            let baseline = self.baseline(step);
+            let is_complete = self.probed(step).all(|endpoint| {
+                baseline.get(&endpoint).is_some_and(|it| it.requests >= BASELINE_PROBES)
+                    || traffic
+                        .since(step, release.meta.created_at)
+                        .any(|it| it.endpoint == endpoint && it.task.is_none())
+            });
+            if !(is_asked && (is_complete || is_urgent)) && self.began.is_none() {
+                return None;
+            }
+            measured.extend(release.services.position(&step.spec.name).map(|at| (at, baseline)));
+        }
+        Some(measured)
+    }
+
+    fn probed(&self, step: &ReleaseStep) -> impl Iterator<Item = HttpEndpoint> {
+        probes::of_step(self.state, step, self.share, &|| 0)
+            .into_iter()
+            .map(|(_, it)| HttpEndpoint { is_probe: true, name: it.endpoint })
+    }
+
+    /// What has been running since a release failed is no standard, so that release passes its own on.
+    fn baseline(&self, step: &ReleaseStep) -> Baseline {
+        let Comparison { state, release, traffic, .. } = *self;
+        let history = state.releases_of(release.stack.as_str());
+        let earlier = history.iter().rev().filter(|it| it.started && it.number < release.number);
+        let from = earlier.clone().next().map(|it| {
+            it.meta.updated_at.before(if it.state == ReleaseState::Succeeded {
+                step.monitor
+            } else {
+                Duration::ZERO
+            })
+        });
+        let until = self.began.unwrap_or(traffic.at);
+        let mut baseline =
+            error_rate::baseline(traffic.since(step, from.unwrap_or_default()).filter(|it| {
+                it.at < until && (!it.endpoint.is_probe || it.at >= release.meta.created_at)
+            }));
+        let running = earlier.clone().find(|it| it.state != ReleaseState::RolledBack);
+        let is_good = running.is_none_or(|it| it.state == ReleaseState::Succeeded);
+        baseline.retain(|_, it| is_good || it.errors == 0);
+        let inherited =
+            earlier.take_while(|it| it.state != ReleaseState::Succeeded).find_map(|it| {
+                it.services.named(&step.spec.name).filter(|old| old.id == step.id)?.baseline.clone()
+            });
+        baseline
+            .extend(inherited.into_iter().flatten().filter(|(it, _)| !(is_good && it.is_probe)));
+        if release.goes_back() {
+            // An earlier version may lack a page.
+            baseline.values_mut().for_each(|it| it.rejected = it.requests);
+        }
+        let mut endpoints = Vec::from_iter(baseline);
+        endpoints.sort_by_key(|(endpoint, answers)| (endpoint.is_probe, answers.requests));
+        endpoints.into_iter().rev().take(self.share).collect()
+    }
+
+    /// Returns `None` if there is nothing to judge.
+    fn rollout(&self) -> Option<Rollout> {
+        let began = self.began.filter(|_| !self.watched.is_empty())?;
+        let steps = &self.release.services;
+        let mut rollout = Rollout {
+            began,
+            all_up: began,
+            settled: began,
+            has_new_task: false,
+            is_complete: steps.iter().all(|it| !it.is_open()),
+            is_in_doubt: steps.iter().any(|it| it.requests_fail),
+        };
+        let mut has_service_down = false;
+        for step in steps.iter().filter(|it| it.has_acted()) {
+            let Some((first, last)) = starts(self.state, step) else {
+                has_service_down = true;
+                continue;
+            };
+            rollout.all_up = rollout.all_up.max(first);
+            rollout.settled = rollout.settled.max(last);
+            rollout.has_new_task |= !step.runs_once() && first > step.since;
+        }
+        if has_service_down {
+            (rollout.all_up, rollout.settled) = (self.traffic.at, self.traffic.at);
+        }
+        Some(rollout)
+    }
+
+    fn of_site(&self, rollout: &Rollout, step: &ReleaseStep) -> Option<Finding> {
+        let Comparison { state, release, traffic, .. } = *self;
+        let Rollout { began, all_up, settled, .. } = *rollout;
+        let baseline =
+            step.baseline.as_ref().map_or_else(|| Cow::Owned(self.baseline(step)), Cow::Borrowed);
+        let is_current = |it: &&Sample| {
+            !step.has_acted()
+                || it
+                    .task
+                    .is_none_or(|id| state.task(id).is_some_and(|task| task.spec == step.spec.task))
+        };
+        let errors = |from| {
+            error_rate::find(
+                &baseline,
+                &Vec::from_iter(traffic.since(step, from).filter(is_current)),
+            )
+        };
+        // Errors that an old task causes after a migration do not count: the rest of the update cures them.
+        let from = if rollout.is_complete {
+            all_up
+        } else if release.goes_back() {
+            return None;
+        } else if step.has_acted() {
+            starts(state, step)?.0
+        } else if !rollout.is_in_doubt
+            && (errors(began).iter().any(|it| it.began < all_up) || !rollout.has_new_task)
+        {
+            return None;
+        } else {
+            all_up
+        };
+        let lasting = state.cluster()?.settings.release_monitor().min(defaults::RELEASE_MONITOR);
+        // Each new task may need that long to warm up.
+        let newest =
+            starts(state, step).filter(|_| step.has_acted()).map_or(settled, |(_, last)| last);
+        let has_lasted =
+            |it: &Errors<'_>| it.are_certain && it.last.at.since(it.began.max(newest)) >= lasting;
+        if let Some(errors) = errors(from.max(all_up)).into_iter().find(has_lasted) {
+            return Some(Finding::Failed(describe(step, &errors)));
+        }
+        let is_fresh = |it: &Errors<'_>| {
+            traffic.at.since(it.last.at)
+                < if it.last.status == CLIENT_GONE { PROBE_DEADLINE } else { defaults::MONITOR }
+        };
+        let waited = traffic.at.since(settled);
+        // The deadline may have passed while there was no leader.
+        let is_undecided = |it: &Errors<'_>| {
+            waited < DOUBT_DEADLINE || it.are_certain || traffic.at.since(it.began) < lasting
+        };
+        if errors(from).iter().any(|it| is_fresh(it) && is_undecided(it)) {
+            return Some(Finding::Doubtful);
+        }
+        let is_answered = |endpoint| {
+            !baseline.contains_key(&endpoint)
+                || traffic.since(step, settled).any(|it| it.endpoint == endpoint)
+        };
+        (waited < PROBE_DEADLINE && !self.probed(step).all(is_answered))
+            .then_some(Finding::Unproven)
+    }
 }
 
 fn began(release: &StackRelease) -> Option<Timestamp> {
     release.services.iter().filter(|it| it.has_acted()).map(|it| it.since).min()
-}
-
-/// What has been running since a release failed is no standard, so that release passes its own on.
-fn baseline(
-    state: &State,
-    release: &StackRelease,
-    step: &ReleaseStep,
-    traffic: &Traffic,
-) -> Baseline {
-    let history = state.releases_of(release.stack.as_str());
-    let earlier = history.iter().rev().filter(|it| it.started && it.number < release.number);
-    let from = earlier.clone().next().map(|it| {
-        it.meta.updated_at.before(if it.state == ReleaseState::Succeeded {
-            step.monitor
-        } else {
-            Duration::ZERO
-        })
-    });
-    let until = began(release).unwrap_or(traffic.at);
-    let mut baseline =
-        error_rate::baseline(traffic.since(step, from.unwrap_or_default()).filter(|it| {
-            it.at < until && (!it.endpoint.is_probe || it.at >= release.meta.created_at)
-        }));
-    let running = earlier.clone().find(|it| it.state != ReleaseState::RolledBack);
-    let is_good = running.is_none_or(|it| it.state == ReleaseState::Succeeded);
-    baseline.retain(|_, it| is_good || it.errors == 0);
-    let inherited = earlier
-        .take_while(|it| it.state != ReleaseState::Succeeded)
-        .find_map(|it| it.services.iter().find(|old| old.id == step.id)?.baseline.clone());
-    baseline.extend(inherited.into_iter().flatten().filter(|(it, _)| !(is_good && it.is_probe)));
-    if release.goes_back() {
-        // An earlier version may lack a page.
-        baseline.values_mut().for_each(|it| it.rejected = it.requests);
-    }
-    let mut endpoints = Vec::from_iter(baseline);
-    endpoints.sort_by_key(|(endpoint, answers)| (endpoint.is_probe, answers.requests));
-    endpoints
-        .into_iter()
-        .rev()
-        .take(MAX_ENDPOINTS / release.services.len().clamp(8, MAX_ENDPOINTS))
-        .collect()
 }
 
 /// Returns when the first and the last new task of a step began to run; `None` while its service is
@@ -129,97 +288,6 @@ fn starts(state: &State, step: &ReleaseStep) -> Option<(Timestamp, Timestamp)> {
     })
 }
 
-/// Returns the findings about the steps that have changed something.
-pub(super) fn judge(
-    state: &State,
-    release: &StackRelease,
-    traffic: &Traffic,
-) -> BTreeMap<ServiceId, Finding> {
-    let acted = || release.services.iter().filter(|it| it.has_acted());
-    let mut findings = BTreeMap::new();
-    for step in probes::routed(state, release).filter(|it| it.has_acted() || !changes_spec(it)) {
-        let Some(finding) = of_route(state, release, step, traffic) else { continue };
-        // A service that has not changed fails because of one behind it.
-        let closeness =
-            |it: &ReleaseStep| (it.id == step.id, !it.spec.mode.is_job(), step.depends_on(it));
-        let closest = acted().map(closeness).max();
-        for suspect in acted().filter(|it| Some(closeness(it)) == closest) {
-            let worst = findings.entry(suspect.id).or_insert(Finding::Unproven);
-            *worst = finding.clone().max(worst.clone());
-        }
-    }
-    findings
-}
-
-fn of_route(
-    state: &State,
-    release: &StackRelease,
-    step: &ReleaseStep,
-    traffic: &Traffic,
-) -> Option<Finding> {
-    let (steps, began) = (&release.services, began(release)?);
-    let baseline = step.baseline.clone().unwrap_or_else(|| baseline(state, release, step, traffic));
-    let is_current = |it: &&Sample| {
-        !step.has_acted()
-            || it
-                .task
-                .is_none_or(|id| state.task(id).is_some_and(|task| task.spec == step.spec.task))
-    };
-    let errors = |from| {
-        error_rate::find(&baseline, &Vec::from_iter(traffic.since(step, from).filter(is_current)))
-    };
-    let times: Option<Vec<_>> =
-        steps.iter().filter(|it| it.has_acted()).map(|it| starts(state, it)).collect();
-    // Errors while the release has a service down are its own doing.
-    let (all_up, settled) = times.map_or((traffic.at, traffic.at), |all| {
-        all.into_iter().fold((began, began), |max, it| (max.0.max(it.0), max.1.max(it.1)))
-    });
-    let has_new_task = steps.iter().any(|it| {
-        it.has_acted()
-            && !it.runs_once()
-            && starts(state, it).is_some_and(|(first, _)| first > it.since)
-    });
-    // So may those be that an old task causes after a migration, which the rest of the update cures.
-    let from = if steps.iter().all(|it| !it.is_open()) {
-        all_up
-    } else if release.goes_back() {
-        return None;
-    } else if step.has_acted() {
-        starts(state, step)?.0
-    } else if !steps.iter().any(|it| it.requests_fail)
-        && (errors(began).iter().any(|it| it.began < all_up) || !has_new_task)
-    {
-        return None;
-    } else {
-        all_up
-    };
-    let lasting = state.cluster()?.settings.release_monitor().min(defaults::RELEASE_MONITOR);
-    // Each new task may need that long to warm up.
-    let newest = starts(state, step).filter(|_| step.has_acted()).map_or(settled, |(_, last)| last);
-    let has_lasted =
-        |it: &Errors<'_>| it.are_certain && it.last.at.since(it.began.max(newest)) >= lasting;
-    if let Some(errors) = errors(from.max(all_up)).into_iter().find(has_lasted) {
-        return Some(Finding::Failed(describe(step, &errors)));
-    }
-    let is_fresh = |it: &Errors<'_>| {
-        traffic.at.since(it.last.at)
-            < if it.last.status == CLIENT_GONE { PROBE_DEADLINE } else { defaults::MONITOR }
-    };
-    let waited = traffic.at.since(settled);
-    // The deadline may have passed while there was no leader.
-    let is_undecided = |it: &Errors<'_>| {
-        waited < DOUBT_DEADLINE || it.are_certain || traffic.at.since(it.began) < lasting
-    };
-    if errors(from).iter().any(|it| is_fresh(it) && is_undecided(it)) {
-        return Some(Finding::Doubtful);
-    }
-    let is_answered = |endpoint| {
-        !baseline.contains_key(&endpoint)
-            || traffic.since(step, settled).any(|it| it.endpoint == endpoint)
-    };
-    (waited < PROBE_DEADLINE && !probed(state, step).all(is_answered)).then_some(Finding::Unproven)
-}
-
 fn describe(step: &ReleaseStep, errors: &Errors<'_>) -> String {
     let Errors { last, counts, .. } = errors;
     let cure = match (last.status, last.endpoint.is_probe) {
@@ -234,7 +302,7 @@ fn describe(step: &ReleaseStep, errors: &Errors<'_>) -> String {
     format!("at {}, {}: {counts}{cure}", step.spec.name, last.describe())
 }
 
-/// Says why it is unknown whether the routes of a step work, at the end of a release.
+/// Says why it is unknown whether the site of a step works, at the end of a release.
 pub(super) fn unverified(
     release: &StackRelease,
     step: &ReleaseStep,

@@ -9,6 +9,7 @@ pub(crate) mod foreign_writers;
 pub mod image_volumes;
 pub(crate) mod mode_validation;
 mod mount_changes;
+pub(crate) mod probe_label;
 mod quorum_hints;
 pub mod replica_volumes;
 pub(crate) mod unrunnable_specs;
@@ -28,8 +29,7 @@ use weft_core::store::{Claim, State};
 use weft_core::transaction::{Decision, chunks};
 use weft_core::{admission, orchestrator, scheduler};
 use weft_proto::command::{Change, Precondition};
-use weft_proto::convert::{ConvertError, resolve_networks};
-use weft_proto::label::KnownLabel;
+use weft_proto::convert::resolve_networks;
 use weft_proto::object::{ObjectKey, Service, Task};
 use weft_proto::spec::{HOST_NETWORK, NetworkRef, ServiceSpec, TaskSpec, stack_of};
 use weft_proto::time::Timestamp;
@@ -339,7 +339,7 @@ pub(crate) fn read(
     update_order::drop_needless_automatic(&mut spec);
     spec.check_kept_labels()?;
     follow_tag::check_label(&spec)?;
-    check_probe_label(&spec)?;
+    probe_label::check(&spec)?;
     orchestrator::reschedule_delay(&spec)?;
     weft_core::problems::is_muted_by_label(&spec)?;
     crate::volume::check_mounts(state, &spec.task)?;
@@ -403,20 +403,4 @@ fn guards(state: &State, spec: &ServiceSpec) -> Vec<Change> {
         })
         .chain(file_refs::guards(state, spec))
         .collect()
-}
-
-/// Rejects a path for probes that cannot be read.
-fn check_probe_label(spec: &ServiceSpec) -> Result<(), ConvertError> {
-    let is_path = |text: &str| {
-        text.starts_with('/') && text.len() <= 200 && text.bytes().all(|it| it.is_ascii_graphic())
-    };
-    match spec.labels.get(KnownLabel::Probe.key()) {
-        Some(text) if !is_path(text) && !["off", "false"].contains(&text.as_str()) => {
-            Err(ConvertError::at(
-                KnownLabel::Probe.key(),
-                format!("invalid value {text:?}: expected a path such as /health, or off"),
-            ))
-        }
-        Some(_) | None => Ok(()),
-    }
 }

@@ -6,6 +6,7 @@ mod history;
 mod new_volumes;
 mod outcomes;
 mod pacing;
+mod published_sites;
 mod queue;
 mod renames;
 mod routes;
