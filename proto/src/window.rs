@@ -251,6 +251,14 @@ const NEW_VALUES: &[(&str, Uses)] = &[
         let is_new = |it: &Allowance| matches!(it, Allowance::Network(_) | Allowance::Secret(_));
         matches!(object, Object::User(user) if user.allow.iter().any(is_new))
     }),
+    // Its leader would refuse every step and every update of the service.
+    ("a URL in the label weft.probe", |object| {
+        let has = |spec: &ServiceSpec| {
+            spec.labels.get(KnownLabel::Probe.key()).is_some_and(|it| it.starts_with("http"))
+        };
+        matches!(object, Object::Service(it) if has(&it.spec))
+            || matches!(object, Object::Release(it) if it.specs().any(|(_, spec)| has(spec)))
+    }),
     ("the time zone of a schedule", has_time_zone),
 ];
 

@@ -37,6 +37,7 @@ const CRATES: &[(&str, &[&str])] = &[
             "worker-network",
             "proto",
             "pki",
+            "probes",
             "kernel",
             "wireguard",
             "routes",
@@ -46,8 +47,9 @@ const CRATES: &[(&str, &[&str])] = &[
         ],
     ),
     ("worker/runtime", &["proto", "archive", "kernel", "http"]),
-    // Takes only the trusted roots from `http`.
-    ("worker/router", &["proto", "routes", "http"]),
+    ("worker/probes", &["proto", "http"]),
+    // Forwards requests without `http`.
+    ("worker/router", &["proto", "routes", "http", "probes"]),
     // These four know Linux and nothing of clusters.
     ("worker/kernel", &[]),
     ("worker/wireguard", &["kernel", "tun"]),
