@@ -304,6 +304,27 @@ fn a_job_that_waits_for_its_next_time_is_not_waited_for() {
 }
 
 #[test]
+fn a_scheduled_run_counts_only_for_the_command_that_has_started_it() {
+    let mut job = service(1);
+    job.spec.mode = Mode::ReplicatedJob { completions: 1, max_concurrent: 0 };
+    job.spec.task.restart.condition = RestartCondition::None;
+    job.spec.schedule = Some("0 3 * * *".parse().unwrap());
+    let forced = weft_proto::object::JobRun::new(2);
+    for state in [TaskState::Pending, TaskState::Running, TaskState::Failed] {
+        let tasks = [Task { iteration: 2, ..task(&job, 1, 1, state) }];
+        job.run = Some(weft_proto::object::JobRun { started: Timestamp::from_millis(1), ..forced });
+        let foreign = evaluate(&job, &tasks);
+        assert!(foreign.is_converged() && foreign.failure.is_none(), "{foreign:?}");
+        assert_eq!(foreign.line(), "its next scheduled run gets this version");
+
+        job.run = Some(forced);
+        let own = evaluate(&job, &tasks);
+        assert!(!own.is_complete());
+        assert_eq!(own.failure.is_some(), state == TaskState::Failed);
+    }
+}
+
+#[test]
 fn only_new_tasks_without_a_readiness_signal_are_monitored() {
     let unproven = |service: &Service, tasks: &[Task]| evaluate(service, tasks).unproven.len();
     let published = service(2);

@@ -306,10 +306,22 @@ async fn a_task_with_a_broken_network_does_not_block_the_others() {
     world.network.0.lock().broken = broken;
     world.want(1, [task(1), task(2)]);
     world.reported(2, TaskState::Running).await;
-    assert_eq!(*world.applied.borrow(), 0, "not everything is done");
+    assert_eq!(*world.applied.borrow(), 1, "a task that has not started sends nothing");
     let status = world.reported(1, TaskState::Failed).await;
     assert_eq!(status.error, "network: no bridge");
-    world.applied.wait_for(|applied| *applied == 1).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_running_task_whose_network_stays_broken_does_not_hold_back_the_applied_revision() {
+    let mut world = World::start();
+    world.want(1, [task(1)]);
+    world.reported(1, TaskState::Running).await;
+    world.network.0.lock().broken.insert(task_id(1), "no address".to_owned());
+    world.want(2, [task(1), task(2)]);
+    world.reported(2, TaskState::Running).await;
+    assert_eq!(*world.applied.borrow(), 1, "the error may yet pass");
+    world.until(|w| *w.applied.borrow() == 2).await;
+    assert!(world.runtime.observe()[&task_id(1)].exit().is_none());
 }
 
 #[tokio::test]

@@ -2,6 +2,7 @@
 
 mod clocks;
 mod data;
+mod foreign_work;
 mod history;
 mod new_volumes;
 mod outcomes;
