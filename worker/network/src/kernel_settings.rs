@@ -221,6 +221,12 @@ pub async fn keep(
     }
 }
 
+/// Checks whether a task has turned IPv6 off on one of its links, as VPN images recommend. The kernel
+/// has then removed the link's IPv6 addresses, and refuses new ones.
+pub(crate) fn has_disabled_ipv6(netns: &Netns, link: &str) -> bool {
+    sysctl::get(netns, &format!("net/ipv6/conf/{link}/disable_ipv6")).is_ok_and(|it| it != "0")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

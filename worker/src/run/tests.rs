@@ -23,7 +23,7 @@ struct AnyNetwork;
 impl Network for AnyNetwork {
     async fn reconcile(&mut self, _: &Desired, active: &BTreeSet<TaskId>) -> ReconcileOutcome {
         let tasks = active.iter().map(|id| (*id, Ok("/ns".into()))).collect();
-        ReconcileOutcome { tasks, problems: Vec::new() }
+        ReconcileOutcome { tasks, ..ReconcileOutcome::default() }
     }
 
     async fn clear(&mut self) -> Vec<String> {

@@ -12,7 +12,7 @@ pub(super) struct Kernel;
 impl Network for Kernel {
     async fn reconcile(&mut self, _: &Desired, active: &BTreeSet<TaskId>) -> ReconcileOutcome {
         let tasks = active.iter().map(|task| (*task, Ok(PathBuf::from("/netns")))).collect();
-        ReconcileOutcome { tasks, problems: Vec::new() }
+        ReconcileOutcome { tasks, ..ReconcileOutcome::default() }
     }
 
     async fn clear(&mut self) -> Vec<String> {

@@ -45,6 +45,11 @@ pub trait IngressPlane: Send {
         way: &MeshUnderlay,
     ) -> impl Future<Output = BTreeMap<TaskId, String>> + Send;
 
+    /// Returns why the last round could not configure the routing mesh as a whole.
+    fn failure(&self) -> Option<String> {
+        None
+    }
+
     /// Marks the configuration as stale: the next round compares it with the kernel.
     fn invalidate(&mut self) {}
 

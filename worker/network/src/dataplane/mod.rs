@@ -26,6 +26,9 @@ pub struct ReconcileOutcome {
     pub tasks: BTreeMap<TaskId, Result<PathBuf, String>>,
     /// Other errors; the next round retries.
     pub problems: Vec<String>,
+    /// One of them concerns the tunnel or the routing mesh as a whole, so the node has not applied the
+    /// desired state. Any other concerns one task, network or peer, and the rest was applied.
+    pub is_behind: bool,
 }
 
 /// Manages the networks of this node's tasks. Level-triggered: call it with the latest state, as

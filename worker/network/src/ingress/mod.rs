@@ -120,6 +120,8 @@ pub struct Ingress {
     inner: Option<IngressNetns>,
     need: watch::Sender<Need>,
     filtered_ports: FilteredPorts,
+    /// Why the last round has failed as a whole.
+    failure: Option<String>,
 }
 
 /// The ingress namespace while it is open.
@@ -164,6 +166,7 @@ impl Ingress {
             inner: None,
             need: watch::Sender::default(),
             filtered_ports: FilteredPorts::default(),
+            failure: None,
         })
     }
 
@@ -473,11 +476,16 @@ impl IngressPlane for Ingress {
         tasks: &BTreeMap<TaskId, Netns>,
         underlay_kind: &MeshUnderlay,
     ) -> BTreeMap<TaskId, String> {
+        self.failure = None;
         match self.try_reconcile(desired, tasks, underlay_kind).await {
             Ok(problems) => problems,
             Err(error) => {
                 let problem = error_chain(&error);
                 warn!(%problem, "cannot configure the routing mesh");
+                // A node without a part of the pool has no mesh that could be out of date.
+                if !matches!(error, MeshError::NoMesh(_)) {
+                    self.failure = Some(format!("cannot configure the routing mesh: {problem}"));
+                }
                 let of_mesh = |id: &&TaskId| {
                     let task = desired.tasks.get(id);
                     task.is_some_and(|task| task.ingress_addr.is_some())
@@ -485,6 +493,10 @@ impl IngressPlane for Ingress {
                 tasks.keys().filter(of_mesh).map(|id| (*id, problem.clone())).collect()
             }
         }
+    }
+
+    fn failure(&self) -> Option<String> {
+        self.failure.clone()
     }
 
     fn invalidate(&mut self) {

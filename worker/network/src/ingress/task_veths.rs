@@ -19,6 +19,7 @@ use super::mesh::{Mesh, TaskEndpoint};
 use super::names::{REPLY_PRIORITY, REPLY_TABLE, port_alias, port_macs, port_name};
 use super::routes::derived_ipv6;
 use crate::EXT0;
+use crate::kernel_settings::has_disabled_ipv6;
 
 /// Parameters of a fully configured veth pair. It is not checked again while they stay the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,6 +37,8 @@ pub(super) struct AttachedVeth {
 #[derive(Debug, Default)]
 pub(super) struct TaskVeths {
     attached: BTreeMap<u16, AttachedVeth>,
+    /// Our ends of the pairs that are up, although their last repair has failed.
+    unfinished: BTreeMap<u16, LinkIndex>,
 }
 
 /// One change of a veth pair.
@@ -48,10 +51,12 @@ enum Step {
 }
 
 impl TaskVeths {
-    /// Returns our ends of the finished pairs.
+    /// Returns our ends of the pairs that get a route. A failed repair must not cut off a task that
+    /// still works.
     pub(super) fn links(&self) -> BTreeMap<u16, LinkIndex> {
         let attached = self.attached.iter();
-        attached.map(|(offset, attached)| (*offset, attached.link)).collect()
+        let finished = attached.map(|(offset, attached)| (*offset, attached.link));
+        finished.chain(self.unfinished.clone()).collect()
     }
 
     /// Creates, repairs and removes veth pairs. Returns the problems of tasks whose pair is not
@@ -107,6 +112,20 @@ impl TaskVeths {
                         Err(error) => _ = problems.insert(port.task, error_chain(&error)),
                     }
                 }
+            }
+        }
+        self.unfinished.clear();
+        if !problems.is_empty() {
+            let links = inner.links().await?;
+            let failed = mesh.tasks.iter().filter(|(_, port)| problems.contains_key(&port.task));
+            for (offset, port) in failed {
+                let (name, alias) = (port_name(*offset)?, port_alias(port.task)?);
+                let works = |link: &&Link| {
+                    link.name == name
+                        && link.alias.as_deref() == Some(alias.as_str())
+                        && link.oper == OperState::Up
+                };
+                self.unfinished.extend(links.iter().find(works).map(|link| (*offset, link.index)));
             }
         }
         Ok(problems)
@@ -193,7 +212,7 @@ async fn attach(
     let (addr, router) = (IpAddr::V4(port.addr), IpAddr::V4(mesh.slice.router()));
     let any = IpNet::V4(Ipv4Net::default());
     let mut families = vec![(addr, router, any)];
-    if mesh.has_ipv6() {
+    if mesh.has_ipv6() && !has_disabled_ipv6(netns, EXT0) {
         let any = IpNet::V6(Ipv6Net::default());
         families.push((derived_ipv6(addr), derived_ipv6(router), any));
     }

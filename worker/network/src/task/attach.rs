@@ -118,12 +118,14 @@ async fn attach_link(
         Some(link.port.mac),
     );
     let failed = |cause| NetworkError::Link { of: of(), cause: Box::new(cause) };
+    let name = eth.name.clone();
     let (port, eth) = ensure_veth(devices, inside, &port, &eth).await.map_err(failed)?;
     // Reading links is the largest part of a full resync, so those that work are not read again.
     let port_seen = port.observe().await.map_err(failed)?;
     let eth_seen = eth.observe().await.map_err(failed)?;
     attach_to_bridge(&port, &port_seen, devices, link).await.map_err(failed)?;
-    sync_addresses(&eth, link, net.own_firewall).await.map_err(failed)?;
+    let has_ipv6 = || !kernel_settings::has_disabled_ipv6(inside.netns(), name.as_str());
+    sync_addresses(&eth, link, net.own_firewall, has_ipv6).await.map_err(failed)?;
     if !eth_seen.up {
         eth.set_up().await.map_err(failed)?;
         // Only now: later on, the task may have chosen another link for them.
@@ -197,6 +199,7 @@ async fn sync_addresses(
     eth: &Device,
     link: &TaskLink,
     keep_others: bool,
+    has_ipv6: impl Fn() -> bool,
 ) -> Result<(), NetlinkError> {
     let addresses = eth.addresses().await?;
     let found: Vec<_> = addresses.iter().map(|address| address.net).collect();
@@ -210,6 +213,9 @@ async fn sync_addresses(
         eth.delete_address(*stale).await?;
     }
     for missing in missing {
+        if missing.addr().is_ipv6() && !has_ipv6() {
+            continue;
+        }
         let at_once = AddressOptions { nodad: true, no_prefix_route: false };
         eth.add_address(*missing, at_once).await?;
     }

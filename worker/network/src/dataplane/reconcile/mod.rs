@@ -234,18 +234,26 @@ impl<I: IngressPlane> DataPlane<I> {
         if let (Ok(tunnels), Ok(inside)) = (&tunnels, &secure) {
             self.probe_peers(nodes.clone(), &unresponsive, desired, tunnels, inside);
         }
-        self.join_overlays(&wanted, &unknown, secure.as_ref(), &mut problems).await;
+        let broken = self.join_overlays(&wanted, &unknown, secure.as_ref(), &mut problems).await;
         let mut tasks = self.attach_tasks(&wanted, &unknown).await;
+        fail_tasks_on(&broken, &wanted, &mut tasks);
+        problems.extend(broken.into_values());
         self.fail_tasks_without_tunnel(&wanted, &secure, &mut tasks);
         let underlay_kind = self.mesh_underlay(mesh, &tunnels, &secure).await;
-        match &underlay_kind {
-            Ok(underlay_kind) => self.publish(desired, underlay_kind, &mut tasks).await,
+        let mesh_failure = match &underlay_kind {
+            Ok(underlay_kind) => {
+                self.publish(desired, underlay_kind, &mut tasks).await;
+                self.ingress.failure()
+            }
             // A task must not start without outbound connectivity.
             Err(problem) => {
                 tasks.values_mut().for_each(|task| *task = Err(problem.clone()));
-                problems.push(problem.clone());
+                Some(problem.clone())
             }
-        }
+        };
+        let uses_tunnel = (mesh || needs_encryption(&wanted)) && here.tunnel.is_ok();
+        let is_behind = mesh_failure.is_some() || uses_tunnel && secure.is_err();
+        problems.extend(mesh_failure);
         self.remove_unused_tasks(active, |id| shared.contains(&id), &mut problems).await;
         self.publish_names();
         self.remove_unused_overlays(&wanted, &unknown, &mut problems).await;
@@ -261,16 +269,18 @@ impl<I: IngressPlane> DataPlane<I> {
                 probed: nodes,
             });
         }
-        ReconcileOutcome { tasks, problems }
+        ReconcileOutcome { tasks, problems, is_behind }
     }
 
+    /// Returns the errors of the networks that are not as they should be.
     async fn join_overlays(
         &mut self,
         wanted: &NodeNetworks,
         unknown: &BTreeSet<TaskId>,
         secure: Result<&Netlink, &String>,
         problems: &mut Vec<String>,
-    ) {
+    ) -> BTreeMap<NetworkId, String> {
+        let mut broken = BTreeMap::new();
         for (id, overlay) in &wanted.overlays {
             let held = self.overlays.get(id);
             if held.is_some_and(|held| held.applied.as_ref() == Some(overlay)) {
@@ -297,17 +307,18 @@ impl<I: IngressPlane> DataPlane<I> {
                 Ok(joined) => joined,
                 Err(error) => {
                     self.overlays.remove(id);
-                    problems.push(error_chain(&error));
+                    broken.insert(*id, error_chain(&error));
                     continue;
                 }
             };
             let applied = overlay::sync_forwarding(&joined, overlay, unknown)
                 .await
-                .map_err(|error| problems.push(error_chain(&error)))
+                .map_err(|error| broken.insert(*id, error_chain(&error)))
                 .ok()
                 .map(|()| overlay.clone());
             self.overlays.insert(*id, OverlayHandle::new(joined, applied, !unknown.is_empty()));
         }
+        broken
     }
 
     async fn attach_tasks(
@@ -411,6 +422,19 @@ impl<I: IngressPlane> DataPlane<I> {
             if let Some(answer @ Ok(_)) = tasks.get_mut(&id) {
                 *answer = Err(problem);
             }
+        }
+    }
+}
+
+/// Gives the tasks on `broken` networks the errors of those.
+fn fail_tasks_on(
+    broken: &BTreeMap<NetworkId, String>,
+    wanted: &NodeNetworks,
+    tasks: &mut BTreeMap<TaskId, Result<PathBuf, String>>,
+) {
+    for net in wanted.tasks.values().flatten() {
+        if let Some(error) = net.links.iter().find_map(|link| broken.get(&link.network)) {
+            tasks.insert(net.id, Err(error.clone()));
         }
     }
 }

@@ -81,7 +81,8 @@ impl<I: IngressPlane> DataPlane<I> {
         let mut tasks = settled.tasks.clone();
         self.publish(desired, &settled.underlay_kind, &mut tasks).await;
         self.settled = Some(settled);
-        ReconcileOutcome { tasks, problems: Vec::new() }
+        let failure = self.ingress.failure();
+        ReconcileOutcome { tasks, is_behind: failure.is_some(), problems: Vec::from_iter(failure) }
     }
 }
 
