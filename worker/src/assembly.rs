@@ -17,6 +17,7 @@ use tokio::sync::{mpsc, watch};
 use tracing::info;
 use weft_desired::Desired;
 use weft_proto::metrics::OpenCount;
+use weft_proto::object::NodeError;
 use weft_proto::time::Clock;
 use weft_runtime::Runtime;
 use weft_runtime::log::store::LogStore;
@@ -66,6 +67,8 @@ pub struct Assembly {
     pub(crate) synced_sessions: OpenCount,
     /// Counts the reconciler's rounds.
     pub(crate) counts: RoundCounts,
+    /// What the reconciler keeps failing to do.
+    pub(crate) errors: watch::Sender<Vec<NodeError>>,
 }
 
 impl Assembly {
@@ -82,6 +85,7 @@ impl Assembly {
             sessions: OpenCount::default(),
             synced_sessions: OpenCount::default(),
             counts: RoundCounts::default(),
+            errors: watch::Sender::default(),
         }
     }
 
@@ -99,7 +103,8 @@ impl Assembly {
         parts: Parts<impl Network>,
         mut components: Components,
     ) -> Result<(), RunError> {
-        let Assembly { storage, saved, desired, outbox, sessions, synced_sessions, counts } = self;
+        let Assembly { storage, saved, desired, outbox, sessions, synced_sessions, counts, errors } =
+            self;
         info!(
             node = %parts.node.id, revision = saved.revision, tasks = saved.tasks.len(),
             "worker starts with its last assignments"
@@ -140,6 +145,7 @@ impl Assembly {
             network: parts.network,
             reports,
             applied: parts.applied_by_network,
+            errors,
             machine_stop: parts.machine_stop,
             sessions: synced_sessions,
             confirmed,

@@ -49,6 +49,7 @@ pub fn describe(hostname: String) -> NodeDescription {
         peer_paths: Default::default(),
         small_mtu_peers: Default::default(),
         left_ports: Default::default(),
+        errors: Vec::new(),
         disk_nearly_full: false,
         data: Default::default(),
     }

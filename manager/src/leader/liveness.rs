@@ -5,6 +5,7 @@ use crate::leader::clock_skew::skewed;
 use crate::leader::duplicate_identity::DuplicateIdentities;
 use crate::leader::failing_starts::failing_nodes;
 use crate::leader::node_conditions::ConditionTimers;
+use crate::leader::out_of_sync::StuckRevisions;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -60,6 +61,7 @@ pub struct Liveness {
     /// Why the agents of nodes were last refused.
     refusals: Mutex<BTreeMap<NodeId, String>>,
     timers: Mutex<ConditionTimers>,
+    stuck: Mutex<StuckRevisions>,
     /// The nodes on which starts keep failing, and when they were looked for.
     failing: Mutex<Option<(BTreeSet<NodeId>, Instant)>>,
     /// When most nodes were last silent together.
@@ -261,6 +263,7 @@ impl Liveness {
         *self.mass_silence.lock() = None;
         *self.failing.lock() = None;
         *self.timers.lock() = ConditionTimers::default();
+        *self.stuck.lock() = StuckRevisions::default();
     }
 
     /// Returns the agents that every manager must reject because their identity is in use
@@ -354,6 +357,13 @@ impl Liveness {
         self.seen.lock().iter().filter_map(read).collect()
     }
 
+    /// Returns the revision that each node has programmed, of those that respond.
+    fn fresh_revisions(&self, now: Instant) -> Vec<(NodeId, u64)> {
+        let seen = self.seen.lock();
+        let fresh = seen.iter().filter(|(_, seen)| seen.is_fresh(now));
+        fresh.map(|(node, seen)| (*node, seen.applied)).collect()
+    }
+
     /// Plans the changes to the conditions of nodes. `out_of_raft`: the managers that do not respond to
     /// the leader's log.
     pub(super) fn plan_conditions(
@@ -370,6 +380,8 @@ impl Liveness {
         };
         let isolated = isolated_nodes(state.nodes().map(|node| &**node));
         let skewed = skewed(&self.clocks(now), at);
+        let applied = self.fresh_revisions(now);
+        let out_of_sync = self.stuck.lock().find(state, &applied, now);
         let (duplicates, reported) = (self.duplicates.lock(), self.reported.lock());
         let mut timers = self.timers.lock();
         let mut failing = self.failing.lock();
@@ -383,6 +395,7 @@ impl Liveness {
                 (NodeCondition::ManagerUnreachable, out_of_raft.contains(&node.id)),
                 (NodeCondition::ClockSkew, skewed.contains(&node.id)),
                 (NodeCondition::StartsFailing, failing.contains(&node.id)),
+                (NodeCondition::OutOfSync, out_of_sync.contains(&node.id)),
             ];
             observed.extend(inferred.into_iter().filter_map(|(it, holds)| holds.then_some(it)));
             let conditions = timers.next(node, &observed, now, at);

@@ -23,6 +23,7 @@ mod loop_counts;
 mod machine_probe;
 mod membership;
 mod node_conditions;
+mod out_of_sync;
 mod rejected_changes;
 mod session_balance;
 mod session_checks;

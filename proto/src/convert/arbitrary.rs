@@ -348,6 +348,10 @@ pub(super) fn description() -> impl Strategy<Value = NodeDescription> {
                 small_mtu_peers: encrypts.then(|| NodeId::from_entropy(7)).into_iter().collect(),
                 disk_nearly_full: encrypts,
                 left_ports: [(crate::spec::Protocol::Tcp, 80)].into(),
+                errors: vec![crate::object::NodeError::new(
+                    encrypts.then(|| crate::TaskId::from_entropy(7)),
+                    "no bridge",
+                )],
                 gpus: Vec::from_iter(encrypts.then(|| crate::spec::Gpu {
                     name: "nvidia.com/gpu=0".to_owned(),
                     aliases: vec!["nvidia.com/gpu=GPU-aa".to_owned()],

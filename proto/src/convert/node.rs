@@ -7,8 +7,8 @@ use crate::convert::{
     ConvertError, certificate, connectivity, data, field, key_ring, older_records, try_from_wire,
 };
 use crate::object::{
-    ManagerStatus, Node, NodeDescription, NodeState, NodeStatus, RecoveryCheck, VipBackend,
-    WireguardKind,
+    ManagerStatus, Node, NodeDescription, NodeError, NodeState, NodeStatus, RecoveryCheck,
+    VipBackend, WireguardKind,
 };
 use crate::role::Role;
 use crate::spec::{Availability, NodeSpec, Runtime};
@@ -170,6 +170,14 @@ impl From<&NodeDescription> for wire::NodeDescription {
             small_mtu_peers: description.small_mtu_peers.iter().map(ToString::to_string).collect(),
             disk_nearly_full: description.disk_nearly_full,
             left_ports: description.left_ports.iter().copied().map(pack_port).collect(),
+            errors: description
+                .errors
+                .iter()
+                .map(|error| wire::NodeError {
+                    task_id: error.task.map(|id| id.to_string()).unwrap_or_default(),
+                    reason: error.reason.clone(),
+                })
+                .collect(),
         }
     }
 }
@@ -234,6 +242,12 @@ impl From<wire::NodeDescription> for NodeDescription {
                 .into_iter()
                 .filter_map(|packed| unpack_port(packed).ok())
                 .take(MAX_LEFT_PORTS)
+                .collect(),
+            errors: wire
+                .errors
+                .iter()
+                .map(|error| NodeError::new(error.task_id.parse().ok(), &error.reason))
+                .take(NodeError::MAX)
                 .collect(),
         }
     }

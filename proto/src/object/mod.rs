@@ -22,6 +22,7 @@ mod nested_volumes;
 mod network;
 mod node;
 mod node_condition;
+mod node_error;
 mod path_problem;
 mod planned_task;
 mod public_dns;
@@ -80,6 +81,7 @@ pub use node::{
     ManagerStatus, Node, NodeDescription, NodeState, NodeStatus, VipBackend, WireguardKind,
 };
 pub use node_condition::{Impact, NodeCondition};
+pub use node_error::NodeError;
 pub use path_problem::{
     PathProblem, UnreachablePeer, abbreviate_names, isolated_nodes, path_problems,
 };

@@ -6,8 +6,8 @@ use crate::id::{JoinTokenId, NodeId, VolumeId};
 use crate::key::TunnelKey;
 use crate::named_enum::named_enum;
 use crate::object::{
-    DataChoice, DataReport, ExternalAddrs, Meta, NodeCertificate, NodeCondition, PeerPaths,
-    RecoveryCheck, VolumeRemoval,
+    DataChoice, DataReport, ExternalAddrs, Meta, NodeCertificate, NodeCondition, NodeError,
+    PeerPaths, RecoveryCheck, VolumeRemoval,
 };
 use crate::protocol::ProtocolVersion;
 use crate::spec::{
@@ -138,6 +138,9 @@ pub struct NodeDescription {
     /// Published ports that it leaves to the other programs that have them.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub left_ports: BTreeSet<(Protocol, u16)>,
+    /// What it keeps failing to do.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub errors: Vec<NodeError>,
 }
 
 impl NodeDescription {

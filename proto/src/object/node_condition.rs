@@ -31,6 +31,8 @@ named_enum! {
         StartsFailing = "starts-failing",
         /// It runs something else than the state says from which the cluster was recovered.
         AheadOfState = "ahead-of-state",
+        /// Its agent responds, but its networks and load balancing no longer follow the state.
+        OutOfSync = "out-of-sync",
     }
 }
 
@@ -54,7 +56,9 @@ impl NodeCondition {
             Self::Isolated => Impact::Unreachable,
             Self::DiskFull | Self::AheadOfState | Self::DiskStalled => Impact::CannotStart,
             Self::EngineUnresponsive if spec.runtime == Runtime::Container => Impact::CannotStart,
-            Self::DiskNearlyFull | Self::ForwardingOff | Self::StartsFailing => Impact::Degraded,
+            Self::DiskNearlyFull | Self::ForwardingOff | Self::StartsFailing | Self::OutOfSync => {
+                Impact::Degraded
+            }
             Self::EngineUnresponsive
             | Self::ClockSkew
             | Self::CertificateExpired
@@ -85,6 +89,7 @@ impl NodeCondition {
             Self::DuplicateIdentity => "shares its identity with another machine",
             Self::ManagerUnreachable => "is a manager, but does not vote",
             Self::AheadOfState => "is ahead of the recovered state",
+            Self::OutOfSync => "does not apply changes to its load balancing",
             Self::StartsFailing => "fails to start tasks that run on other nodes",
         }
     }
@@ -109,6 +114,9 @@ impl NodeCondition {
             Self::StartsFailing => format!(
                 "\"weft node ps {host}\" shows the errors; this ends when a task starts there, or after \
                  30 minutes"
+            ),
+            Self::OutOfSync => format!(
+                "remove the cause that \"weft status\" or the log of the daemon on {host} names"
             ),
             Self::ClockSkew => format!("synchronize the clock of {host}: timedatectl"),
             Self::CertificateExpired => format!(

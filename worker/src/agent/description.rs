@@ -51,6 +51,7 @@ impl<'a> Description<'a> {
         description.peer_paths = found.paths;
         description.small_mtu_peers = found.small_mtu_peers;
         description.left_ports = found.left_ports;
+        description.errors = found.errors;
         // Addresses may appear long after the daemon started.
         let addresses = (self.agent.config.addresses)();
         self.check_address_at =

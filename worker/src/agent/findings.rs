@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 use weft_proto::NodeId;
-use weft_proto::object::{NodeCondition, PeerPaths};
+use weft_proto::object::{NodeCondition, NodeError, PeerPaths};
 use weft_proto::spec::Protocol;
 use weft_runtime::engine::ImageSupport;
 
@@ -26,6 +26,8 @@ pub struct Findings {
     pub small_mtu_peers: BTreeSet<NodeId>,
     /// The published ports that it leaves to other programs.
     pub left_ports: BTreeSet<(Protocol, u16)>,
+    /// What it keeps failing to do.
+    pub errors: Vec<NodeError>,
     /// What is wrong with this node.
     pub conditions: BTreeSet<NodeCondition>,
 }

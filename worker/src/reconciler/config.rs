@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use weft_desired::Desired;
 use weft_proto::metrics::OpenCount;
+use weft_proto::object::NodeError;
 use weft_proto::time::Clock;
 use weft_runtime::Runtime;
 use weft_runtime::log::store::LogStore;
@@ -47,6 +48,8 @@ pub struct ReconcilerConfig<N> {
     pub reports: mpsc::Sender<TaskReport>,
     /// The revision applied to the node's networks.
     pub applied: watch::Sender<u64>,
+    /// Receives the errors that have lasted for the `network_timeout`.
+    pub errors: watch::Sender<Vec<NodeError>>,
     /// Stops all tasks before the machine shuts down.
     pub machine_stop: MachineStop,
     /// The sessions in which a manager has sent the assignments.

@@ -8,6 +8,7 @@ mod active_tasks;
 mod advance;
 mod config;
 mod held_addresses;
+mod lasting_errors;
 mod local_restart;
 mod machine_stop;
 mod problems;
@@ -23,6 +24,7 @@ use crate::observed::TaskReport;
 use crate::task::{Controller, HealthChecker, Job, PortReadiness, TaskHealth};
 use futures::FutureExt;
 use held_addresses::HeldAddresses;
+use lasting_errors::{LastingErrors, Subject};
 use local_restart::{Contact, LocalRestarts};
 use problems::Problems;
 use shared_network::Neighbors;
@@ -64,6 +66,7 @@ pub struct Reconciler<N> {
     /// What the network tells the other nodes.
     announced: OwnTasks,
     problems: Problems,
+    errors: LastingErrors,
     /// The last reported progress of tasks that are being prepared.
     progress: BTreeMap<TaskId, String>,
     /// The networks as they were configured last; `None` when they may have to change.
@@ -97,6 +100,7 @@ impl<N: Network> Reconciler<N> {
             local_restarts: LocalRestarts::default(),
             announced: OwnTasks::default(),
             problems: Problems::default(),
+            errors: LastingErrors::default(),
             progress: BTreeMap::new(),
             settled: None,
             is_confirmed: false,
@@ -173,7 +177,11 @@ impl<N: Network> Reconciler<N> {
             self.controller.begin(*task, Job::Remove(policy));
         }
 
-        let mut now: BTreeSet<_> = round
+        self.report_errors(&round, &seen);
+        if !round.is_behind && !self.errors.may_pass() {
+            self.report_applied(desired.revision);
+        }
+        let now: BTreeSet<_> = round
             .tasks
             .iter()
             .filter_map(|(task, netns)| {
@@ -181,13 +189,8 @@ impl<N: Network> Reconciler<N> {
                 Some(format!("network of task {task}: {reason}"))
             })
             .chain(round.problems)
+            .chain(self.controller.problems())
             .collect();
-        // Tasks that fail to stop do not delay this: others only wait for this node's load
-        // balancing.
-        if now.is_empty() {
-            self.report_applied(desired.revision);
-        }
-        now.extend(self.controller.problems());
         let pause = self.problems.update(now);
         let network = pause.map(|pause| Instant::now() + pause);
         [network, self.controller.retry_at(), self.next_drain_timeout(&seen)]
@@ -367,6 +370,29 @@ impl<N: Network> Reconciler<N> {
             let service = task.service_name.to_string();
             let ends = &self.config.counts.ends;
             ends.increment((service, report.status.state));
+        }
+    }
+
+    /// Tells the managers which errors last. A task that has not started fails with its own.
+    fn report_errors(
+        &mut self,
+        round: &ReconcileOutcome,
+        seen: &BTreeMap<TaskId, TaskObservation>,
+    ) {
+        let mut errors = BTreeMap::new();
+        for (task, netns) in &round.tasks {
+            if let (Err(reason), Some(TaskObservation::Running { .. })) = (netns, seen.get(task)) {
+                errors.insert(Subject::Task(*task), reason.clone());
+            }
+        }
+        if !round.problems.is_empty() {
+            errors.insert(Subject::Networks, round.problems.join("; "));
+        }
+        errors.extend(self.controller.problems().next().map(|reason| (Subject::Runtime, reason)));
+        self.errors.update(errors, self.config.network_timeout, Instant::now());
+        let lasting = self.errors.report();
+        if *self.config.errors.borrow() != lasting {
+            self.config.errors.send_replace(lasting);
         }
     }
 

@@ -6,7 +6,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use weft_proto::SecretOrConfigId;
 use weft_proto::assignment::SecretOrConfigRecord;
-use weft_proto::object::{Data, PortSource, TaskPort, TaskStatus};
+use weft_proto::object::{Data, NodeError, PortSource, TaskPort, TaskStatus};
 use weft_proto::reason::TaskReason;
 use weft_proto::spec::{FileRef, HostPort, Protocol, SecretOrConfigKind};
 use weft_proto::task_state::DesiredState;
@@ -23,6 +23,8 @@ struct FakeNetwork(Arc<Mutex<NetworkState>>);
 struct NetworkState {
     broken: BTreeMap<TaskId, String>,
     active: BTreeSet<TaskId>,
+    problems: Vec<String>,
+    is_behind: bool,
     cleared: bool,
     rounds: usize,
     /// If set, rounds block until it is cancelled.
@@ -43,7 +45,7 @@ impl Network for FakeNetwork {
             None => Ok(PathBuf::from(format!("/ns/{id}"))),
         };
         let tasks = active.iter().map(|id| (*id, netns(id))).collect();
-        ReconcileOutcome { tasks, problems: Vec::new() }
+        ReconcileOutcome { tasks, problems: state.problems.clone(), is_behind: state.is_behind }
     }
 
     async fn clear(&mut self) -> Vec<String> {
@@ -104,6 +106,7 @@ struct World<R = FakeRuntime> {
     network: FakeNetwork,
     reports: mpsc::Receiver<TaskReport>,
     applied: watch::Receiver<u64>,
+    errors: watch::Receiver<Vec<NodeError>>,
     machine_stop: MachineStop,
     stop: CancellationToken,
     running: JoinHandle<FakeNetwork>,
@@ -124,6 +127,7 @@ impl<R: Runtime + 'static> World<R> {
         let (desired, desired_rx) = watch::channel(Arc::default());
         let (reports_tx, reports) = mpsc::channel(64);
         let (applied_tx, applied) = watch::channel(0);
+        let (errors_tx, errors) = watch::channel(Vec::new());
         let network = FakeNetwork::default();
         let stop = CancellationToken::new();
         let watched = desired_rx.clone();
@@ -140,6 +144,7 @@ impl<R: Runtime + 'static> World<R> {
             network: network.clone(),
             reports: reports_tx,
             applied: applied_tx,
+            errors: errors_tx,
             machine_stop: machine_stop.clone(),
             counts: RoundCounts::default(),
             clock: Arc::new(SystemClock),
@@ -148,7 +153,7 @@ impl<R: Runtime + 'static> World<R> {
             listen_timeout: Duration::from_millis(500),
         });
         let running = tokio::spawn(reconciler.run(stop.clone()));
-        World { desired, runtime, network, reports, applied, machine_stop, stop, running }
+        World { desired, runtime, network, reports, applied, errors, machine_stop, stop, running }
     }
 
     fn want(&self, revision: u64, tasks: impl IntoIterator<Item = Task>) {
@@ -322,6 +327,22 @@ async fn a_running_task_whose_network_stays_broken_does_not_hold_back_the_applie
     assert_eq!(*world.applied.borrow(), 1, "the error may yet pass");
     world.until(|w| *w.applied.borrow() == 2).await;
     assert!(world.runtime.observe()[&task_id(1)].exit().is_none());
+    assert_eq!(*world.errors.borrow(), [NodeError::new(Some(task_id(1)), "no address")]);
+    world.network.0.lock().broken.clear();
+    world.until(|w| w.errors.borrow().is_empty()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lasting_error_holds_back_the_applied_revision_only_if_the_node_is_behind_as_a_whole() {
+    for (is_behind, applied) in [(false, 1), (true, 0)] {
+        let world = World::start();
+        world.network.0.lock().problems = vec!["no luck".to_owned()];
+        world.network.0.lock().is_behind = is_behind;
+        world.want(1, []);
+        world.until(|w| !w.errors.borrow().is_empty()).await;
+        assert_eq!(*world.errors.borrow(), [NodeError::new(None, "no luck")]);
+        assert_eq!(*world.applied.borrow(), applied);
+    }
 }
 
 #[tokio::test]

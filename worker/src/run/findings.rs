@@ -6,7 +6,7 @@ use crate::components::Components;
 use std::collections::BTreeSet;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-use weft_proto::object::{NodeCondition, PeerPaths};
+use weft_proto::object::{NodeCondition, NodeError, PeerPaths};
 use weft_proto::spec::Protocol;
 use weft_runtime::engine::ImageSupport;
 use weft_worker_network::peers::PeerHealth;
@@ -19,6 +19,7 @@ struct Sources {
     paths: watch::Receiver<PeerPaths>,
     peers: watch::Receiver<PeerHealth>,
     left_ports: watch::Receiver<BTreeSet<(Protocol, u16)>>,
+    errors: watch::Receiver<Vec<NodeError>>,
     disk: DiskReport,
 }
 
@@ -26,6 +27,7 @@ struct Sources {
 pub(super) fn gather(
     components: &mut Components,
     config: &WorkerConfig,
+    errors: watch::Receiver<Vec<NodeError>>,
 ) -> watch::Receiver<Findings> {
     let (disk, watcher) = watch_disk(config.state_dir.clone(), components.end());
     components.spawn("disk watcher", watcher);
@@ -37,6 +39,7 @@ pub(super) fn gather(
         paths: config.paths.clone(),
         peers: config.peers.clone(),
         left_ports: config.left_ports.clone(),
+        errors,
         disk,
     };
     let (findings, receiver) = watch::channel(sources.read());
@@ -57,6 +60,7 @@ impl Sources {
                 Ok(()) = self.paths.changed() => {}
                 Ok(()) = self.peers.changed() => {}
                 Ok(()) = self.left_ports.changed() => {}
+                Ok(()) = self.errors.changed() => {}
                 Ok(()) = self.disk.nearly_full.changed() => {}
                 Ok(()) = self.disk.condition.changed() => {}
             }
@@ -82,6 +86,7 @@ impl Sources {
             paths: self.paths.borrow().clone(),
             small_mtu_peers: self.peers.borrow().small_mtu.clone(),
             left_ports: self.left_ports.borrow().clone(),
+            errors: self.errors.borrow().clone(),
             conditions,
         }
     }

@@ -8,7 +8,7 @@ mod monitoring;
 pub use crate::components::RunError;
 pub use config::WorkerConfig;
 
-use crate::agent::{Addresses, AgentConfig, Diagnostics, Dial, Hello, Managers, Renewal};
+use crate::agent::{Addresses, AgentConfig, Diagnostics, Dial, Findings, Hello, Managers, Renewal};
 use crate::assembly::{Assembly, Parts};
 use crate::attachments::{ManagerAccess, WithContainers};
 use crate::cluster_images::ManagerImages;
@@ -87,7 +87,8 @@ pub async fn run(
         let diagnostics = monitoring::diagnostics(&config, &runtime, &logs, router, router_dir);
         let sampler = Arc::clone(&diagnostics.sampler);
         components.spawn("sampler", sampler.run(desired.clone(), end.clone()));
-        connect(&mut components, &config, live, &desired, volumes, diagnostics)
+        let findings = findings::gather(&mut components, &config, assembly.errors.subscribe());
+        connect(&mut components, &config, live, &desired, volumes, diagnostics, findings)
     });
     let parts = Parts {
         node: node_facts(&config),
@@ -195,6 +196,7 @@ fn connect(
     desired: &watch::Receiver<Arc<Desired>>,
     volumes: VolumeLink,
     diagnostics: Diagnostics,
+    findings: watch::Receiver<Findings>,
 ) -> AgentConfig {
     let dial = dialer(live);
     let images = ManagerImages {
@@ -236,7 +238,7 @@ fn connect(
         managers: Managers::new(config.managers.clone(), config.own_manager),
         dial,
         keys: config.keys.clone(),
-        findings: findings::gather(components, config),
+        findings,
         addresses: Arc::new(|| Addresses { ipv4: ipv4_nets(), ipv6: ipv6_addrs() }),
         images: config.images.clone(),
         volumes,

@@ -156,6 +156,7 @@ impl Node {
             network,
             reports: reports_tx,
             applied,
+            errors: watch::Sender::default(),
             machine_stop: MachineStop::default(),
             counts: RoundCounts::default(),
             clock: Arc::new(SystemClock),

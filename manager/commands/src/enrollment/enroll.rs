@@ -66,6 +66,7 @@ impl JoiningNode {
         description.peer_paths.clear();
         description.small_mtu_peers.clear();
         description.left_ports.clear();
+        description.errors.clear();
         description.data.skipped_files.clear();
         description.data.stored_files.clear();
         description.data.foreign_writers.clear();

@@ -170,6 +170,7 @@ impl NodeHello {
         }
         if !view.is_finalized() {
             description.left_ports.clear();
+            description.errors.clear();
             description.data.skipped_files.clear();
             description.data.stored_files.clear();
             description.data.foreign_writers.clear();
@@ -274,7 +275,9 @@ impl NodeHello {
         let has_other_data = data.stored_files != stored.data.stored_files
             || data.foreign_writers != stored.data.foreign_writers;
         // An empty report does not replace the stored one.
-        stored.left_ports != self.description.left_ports || has_other_data && !data.is_empty()
+        stored.left_ports != self.description.left_ports
+            || stored.errors != self.description.errors
+            || has_other_data && !data.is_empty()
     }
 
     /// Checks whether the state has another address of the node.

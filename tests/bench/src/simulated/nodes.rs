@@ -48,9 +48,11 @@ impl<'a> Nodes<'a> {
         }
         let store = managers.store()?;
         let view = store.view();
-        let heard = view
-            .nodes()
-            .map(|node| wire::Heard { node_id: node.id.to_string(), ..Default::default() });
+        let heard = view.nodes().map(|node| wire::Heard {
+            node_id: node.id.to_string(),
+            applied_revision: u64::MAX,
+            ..Default::default()
+        });
         Ok(Nodes {
             managers,
             heard: heard.collect(),

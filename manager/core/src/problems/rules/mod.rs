@@ -6,6 +6,7 @@ mod dns_names;
 mod ingress;
 mod jobs;
 mod nodes;
+mod out_of_sync;
 mod path_mtu;
 mod redundancy;
 mod releases;
@@ -84,6 +85,7 @@ pub fn find(
         of_services.extend(own);
     }
     let mut found = nodes::problems(state, &stranded, now);
+    found.extend(out_of_sync::problems(state));
     found.extend(path_mtu::problems(state));
     found.extend(upgrade::problem(state));
     found.extend(no_ingress);

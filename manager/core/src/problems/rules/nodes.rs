@@ -127,8 +127,11 @@ fn removal(state: &State, node: &Node, checks_data: bool) -> Option<String> {
 
 fn of_condition(node: &Node, condition: NodeCondition, waiting: &[Victim<'_>]) -> Option<Problem> {
     let (cause, critical) = match condition {
-        // They explain other problems: that it is down, and which nodes it cannot reach.
-        NodeCondition::CertificateExpired | NodeCondition::Isolated => return None,
+        // They are part of other problems: that it is down, which nodes it cannot reach, and what it
+        // keeps failing to do.
+        NodeCondition::CertificateExpired | NodeCondition::Isolated | NodeCondition::OutOfSync => {
+            return None;
+        }
         // The same problem when it gets worse.
         NodeCondition::DiskNearlyFull => (NodeCondition::DiskFull, false),
         NodeCondition::ClockSkew | NodeCondition::StartsFailing => (condition, false),

@@ -8,8 +8,8 @@ use crate::fixture;
 use crate::fixture::{TaskFixture, update_status};
 use crate::store::State;
 use weft_proto::object::{
-    Node, NodeState, Object, PeerPath, PortSource, Service, StartLimit, TaskPort, UpdateState,
-    UpdateStatus,
+    Node, NodeCondition, NodeError, NodeState, Object, PeerPath, PortSource, Service, StartLimit,
+    TaskPort, UpdateState, UpdateStatus,
 };
 use weft_proto::problem::{Mute, Severity};
 use weft_proto::reason::TaskReason;
@@ -208,6 +208,34 @@ fn paths_that_lose_large_packets_are_one_problem_of_the_node_that_they_share() {
     }
     let found = titles(nodes.map(Object::from).into(), None);
     assert_eq!(found, ["Node n2 cannot exchange large packets with n1 and n3"]);
+}
+
+#[test]
+fn a_node_that_keeps_failing_to_reach_its_desired_state_is_a_problem_with_the_reason() {
+    let (mut node, service) = (fixture::node(1), fixture::service(1, 1));
+    let task = fixture::task(1, &service).on(&node).state(TaskState::Running);
+    let found = |node: &Node| {
+        let mut all =
+            reported(vec![node.clone().into(), service.clone().into(), task.clone().into()], None);
+        assert_eq!(all.len(), 1, "{all:?}");
+        all.remove(0)
+    };
+    node.description.errors = vec![NodeError::new(None, "cannot delete a namespace")];
+    let leftover = found(&node);
+    assert_eq!(leftover.severity, Severity::Warning);
+    assert_eq!(leftover.evidence, ["Error: cannot delete a namespace."]);
+
+    node.description.errors = vec![NodeError::new(Some(task.id), "no bridge")];
+    let of_task = found(&node);
+    assert_eq!(of_task.severity, Severity::Critical);
+    assert_eq!(of_task.evidence, [format!("Network of task {}: no bridge.", task.name())]);
+
+    // An agent of 0.6.0 reports no errors.
+    node.description.errors.clear();
+    node.status.conditions.insert(NodeCondition::OutOfSync, at(0));
+    let stuck = found(&node);
+    assert_eq!(stuck.title, "Node n1 does not apply changes to its load balancing");
+    assert_eq!(stuck.key, of_task.key);
 }
 
 #[test]
