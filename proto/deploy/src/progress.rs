@@ -4,10 +4,10 @@ use crate::replica::{self, ATTEMPTS, ended_badly};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use weft_proto::TaskId;
-use weft_proto::object::{Service, Task, UpdateState};
+use weft_proto::object::{Node, NodeState, Service, Task, UpdateState};
 use weft_proto::plain_text::one_line;
 use weft_proto::reason::TaskReason;
-use weft_proto::spec::{Mode, RestartCondition};
+use weft_proto::spec::{Availability, Mode, RestartCondition};
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
 
@@ -34,6 +34,8 @@ pub struct Goal {
     pub min_run: Option<Duration>,
     /// Number of replicas that were missing before the change. As many may get no node.
     pub shortage: u32,
+    /// The change has started the current run of a job. No other run of a scheduled job is waited for.
+    pub started_run: bool,
 }
 
 impl Goal {
@@ -48,6 +50,10 @@ impl Goal {
             is_dependency: false,
             min_run: None,
             shortage: 0,
+            // The leader gives the runs that it starts itself their time at once.
+            started_run: changed
+                .run
+                .is_some_and(|run| !run.closed && run.started == Timestamp::default()),
         }
     }
 }
@@ -57,11 +63,25 @@ pub fn slots(service: &Service) -> Option<u32> {
     if service.stopped { Some(0) } else { service.spec.mode.slots() }
 }
 
+/// Checks whether the tasks of a global service or job on a node are not waited for: the node gets no
+/// new task of it for now, and is not among those that it wants.
+pub fn leaves_out(service: &Service, node: &Node) -> bool {
+    let is_down = node.status.state == NodeState::Down;
+    let is_paused = node.spec.availability == Availability::Pause;
+    match service.spec.mode {
+        Mode::Global => is_down || is_paused && !service.stopped,
+        Mode::GlobalJob => is_down,
+        Mode::Replicated { .. } | Mode::ReplicatedJob { .. } => false,
+    }
+}
+
 /// Convergence of a service.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
     /// The service is a job, whose tasks complete.
     pub is_job: bool,
+    /// The change takes effect at the job's next scheduled time, so there is nothing to wait for.
+    pub awaits_schedule: bool,
     /// State of the rolling update in progress; `None` when it is complete.
     pub update_status: Option<String>,
     /// The run of a global job has not started, so its number of tasks is not known yet.
@@ -115,6 +135,7 @@ impl Progress {
             (total @ 1.., _) if self.outdated > 0 => {
                 format!("{serving}/{total} tasks {verb}, {done} updated")
             }
+            (0, 0) if self.awaits_schedule => "its next scheduled run gets this version".to_owned(),
             (0, 0) if self.not_started => "starting the run".to_owned(),
             (0, 0) if self.no_nodes => NO_NODES.to_owned(),
             (0, 0) => "all tasks stopped".to_owned(),
@@ -169,6 +190,9 @@ pub fn evaluate<'a>(
             ..Progress::default()
         };
     }
+    if service.spec.schedule.is_some() && !goal.started_run {
+        return Progress { is_job: true, awaits_schedule: true, ..Progress::default() };
+    }
     let tasks: Vec<&Task> = tasks.into_iter().filter(|task| task.service == service.id).collect();
     let min_run = goal.min_run.unwrap_or_else(|| replica::min_run(service, &tasks));
     let mut slots: BTreeMap<u32, Vec<&Task>> = BTreeMap::new();
@@ -202,7 +226,7 @@ pub fn evaluate<'a>(
         progress.failure = Some(NO_NODES.to_owned());
     }
     if service.run.is_some_and(|run| run.closed) {
-        // The change takes effect at the next scheduled time, so there is nothing to wait for.
+        // No more tasks start in this run, as after a rollback.
         progress.total = progress.done.len();
         (progress.reasons, progress.failure) = (Vec::new(), None);
     }

@@ -207,3 +207,23 @@ pub struct LogDriver {
     #[serde(default, skip_serializing_if = "Labels::is_empty")]
     pub options: Labels,
 }
+
+impl LogDriver {
+    /// Returns the port of the server to which it sends, if it has one.
+    pub fn server_port(&self) -> Option<u16> {
+        // The defaults are those of Docker's drivers.
+        let default = match self.name.as_str() {
+            "syslog" => 514,
+            "fluentd" => 24224,
+            "gelf" => 12201,
+            _ => return None,
+        };
+        let address = match self.options.get(&format!("{}-address", self.name)) {
+            Some(address) if address.starts_with("unix") => return None,
+            Some(address) => address,
+            None => return (self.name == "fluentd").then_some(default),
+        };
+        let port = address.rsplit_once(':').and_then(|(_, port)| port.parse().ok());
+        Some(port.unwrap_or(default))
+    }
+}

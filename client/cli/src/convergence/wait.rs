@@ -19,7 +19,7 @@ use weft_proto::object::{Node, NodeState, ReleaseState, Service, Task};
 use weft_proto::spec::stack_of;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Timestamp;
-use weft_proto::{NodeId, TaskId};
+use weft_proto::{NodeId, TaskId, wire};
 
 /// The polling interval is this fraction of the time waited so far, so that it adds little latency.
 /// It is clamped to limit the load on the managers.
@@ -117,6 +117,23 @@ pub(crate) async fn converge(
     reach(context, client, args, service, Goal::of(service)).await
 }
 
+/// The same after a forced update. That starts a run of a scheduled job, which is waited for even if
+/// the leader has begun it before the `service` was read.
+///
+/// # Errors
+/// As with [`converge`].
+pub(crate) async fn converge_forced(
+    context: &CliContext,
+    client: &Client,
+    args: &WaitArgs,
+    service: &Service,
+) -> anyhow::Result<()> {
+    if args.detach {
+        return Ok(());
+    }
+    reach(context, client, args, service, Goal { started_run: true, ..Goal::of(service) }).await
+}
+
 /// Waits until a service that others depend on has converged, even if the user has detached. A job
 /// gets all the attempts of its restart policy, since it may be waiting for a database that way.
 ///
@@ -186,8 +203,14 @@ async fn watch(
                 seen = true;
                 goal.wanted = now.wanted;
                 *last = progress::evaluate(&now.service, &now.tasks, &goal);
+                if last.is_complete() && !last.awaits_schedule {
+                    last.warnings.extend(now.nodes.warnings);
+                }
                 if last.is_complete() && !last.is_job {
-                    last.unprogrammed = now.unprogrammed;
+                    last.unprogrammed = now.nodes.behind_hostnames;
+                    if !now.nodes.failure.is_empty() {
+                        bail!("service {name} cannot converge: {}", now.nodes.failure);
+                    }
                 }
                 // By the managers' clock, which may differ from this machine's.
                 let time = goal.since.after(begun.elapsed());
@@ -281,21 +304,27 @@ struct ServiceState {
     tasks: Vec<Task>,
     /// Number of tasks needed.
     wanted: u32,
-    /// Nodes whose data plane does not know the current tasks yet, by name.
-    unprogrammed: Vec<String>,
+    /// How far the nodes are with the current tasks.
+    nodes: wire::GetProgrammedResponse,
 }
 
 async fn state(client: &Client, known: &Service) -> anyhow::Result<ServiceState> {
     let id = known.id.as_str();
     let (listed, counts) = fetch::service(client, id).await?;
     let client = &client.continued();
-    let tasks = fetch::tasks_on_live_nodes(client, id).await?;
+    let (mut tasks, nodes, _) = fetch::tasks_and_nodes(client, id).await?;
     let service = if listed.meta.version < known.meta.version { known.clone() } else { listed };
+    let is_left_out =
+        |node: &&Node| node.status.state == NodeState::Down || progress::leaves_out(&service, node);
+    let left_out: BTreeSet<NodeId> = nodes.iter().filter(is_left_out).map(|node| node.id).collect();
+    tasks.retain(|task| task.node.is_none_or(|node| !left_out.contains(&node)));
+    // Fetched last, so that it refers to these tasks or newer ones.
+    let nodes = fetch::programmed(client, id).await?;
+    let on_nodes = counts.wanted.saturating_sub(nodes.absent_tasks);
     Ok(ServiceState {
         tasks,
-        wanted: progress::slots(&service).unwrap_or(counts.wanted),
-        // Fetched last, so that it refers to these tasks or newer ones.
-        unprogrammed: fetch::unprogrammed(client, id).await?,
+        wanted: progress::slots(&service).unwrap_or(on_nodes),
+        nodes,
         service,
     })
 }
@@ -427,14 +456,13 @@ mod tests {
 
     #[tokio::test]
     async fn a_task_that_the_user_may_not_see_has_not_stopped() {
-        let listed =
-            weft_proto::wire::ListTasksResponse { stopping_slots: vec![2], ..Default::default() };
+        let listed = wire::ListTasksResponse { stopping_slots: vec![2], ..Default::default() };
         let fake = weft_client::fake::FakeCluster::default().returns("ListTasks", &listed);
         let client = Client::new(fake.channel());
         let service = crate::test_objects::service(2);
         let remaining = remaining_tasks(&client, &service, &[NodeId::FIRST].into()).await;
         assert_eq!(remaining.unwrap().surplus, 1);
-        let asked = fake.requests::<weft_proto::wire::ListTasksRequest>("ListTasks");
+        let asked = fake.requests::<wire::ListTasksRequest>("ListTasks");
         assert_eq!(asked[0].removed_service_id, service.id.as_str());
     }
 }

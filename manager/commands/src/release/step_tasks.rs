@@ -1,5 +1,7 @@
 //! Answers questions about the tasks of a step. Pure.
 
+use crate::service::left_out_nodes;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use weft_core::orchestrator;
 use weft_core::store::State;
@@ -19,6 +21,14 @@ pub(super) fn tasks(state: &State, service: ServiceId) -> Vec<&Task> {
             || node.is_none_or(|node| node.status.state != NodeState::Down)
     };
     state.tasks_of_service(service).map(|task| &**task).filter(is_known).collect()
+}
+
+/// Returns those of them by which a change is judged, and the number that must run or complete.
+pub(super) fn judged<'a>(state: &'a State, service: &Service) -> (Vec<&'a Task>, u32) {
+    let mut tasks = tasks(state, service.id);
+    tasks.retain(|task| !left_out_nodes::has(state, service, task));
+    let wanted = orchestrator::count(state, service).wanted;
+    (tasks, wanted.saturating_sub(left_out_nodes::wanted_tasks(state, service)))
 }
 
 /// Counts the tasks of a service that have not stopped.
@@ -44,8 +54,10 @@ pub(super) fn awaits_exit(step: &ReleaseStep) -> bool {
 pub(super) fn is_working(state: &State, step: &ReleaseStep) -> bool {
     state.service(step.id).filter(|service| !service.stopped).is_some_and(|service| {
         let run = service.run.filter(|run| !run.closed && service.spec.schedule.is_none());
-        let is_active =
-            |task: &Arc<Task>| task.is_wanted() && is_placeable(task) || task.is_suspended();
+        let is_active = |task: &Arc<Task>| {
+            (task.is_wanted() && is_placeable(task) || task.is_suspended())
+                && !left_out_nodes::has(state, service, task)
+        };
         run.is_some_and(|run| run.started == Timestamp::default())
             || (run.is_some() || awaits_exit(step))
                 && state.tasks_of_service(service.id).any(is_active)
@@ -66,10 +78,15 @@ pub(super) fn has_started(state: &State, step: &ReleaseStep) -> bool {
 
 /// Checks whether a service's spec has been rolled out, so that going back to it starts nothing new.
 pub(super) fn is_rolled_out(state: &State, service: &Service) -> bool {
-    let count = orchestrator::count(state, service);
+    let has_completed = || {
+        let (tasks, wanted) = judged(state, service);
+        let completed = tasks.iter().filter(|task| service.is_completed_by(task));
+        let slots: BTreeSet<u32> = completed.map(|task| task.slot).collect();
+        u32::try_from(slots.len()).unwrap_or(u32::MAX) >= wanted
+    };
     let run = service.run.filter(|run| !run.closed && service.spec.schedule.is_none());
     let update = service.update.as_ref().map(|update| update.state);
-    (run.is_none() || !service.stopped && count.completed >= count.wanted)
+    (run.is_none() || !service.stopped && has_completed())
         && !(is_repeated(service, false) && ended_in_failure(service, &tasks(state, service.id)))
         && !matches!(update, Some(UpdateState::Updating | UpdateState::Paused))
 }
@@ -81,4 +98,13 @@ fn is_placeable(task: &Task) -> bool {
 /// Checks whether a task's process runs, but is not ready within its limit.
 pub(super) fn is_overdue(task: &Task) -> bool {
     task.is_wanted() && task.status.reason == Some(TaskReason::Overdue)
+}
+
+/// Checks whether the log driver of a step sends to a port that its `dependency` publishes. The engine
+/// connects before it starts a task, and refuses the start unless the port answers.
+pub(super) fn logs_to(step: &ReleaseStep, dependency: &ReleaseStep) -> bool {
+    let Some(driver) = &step.spec.task.options.log_driver else { return false };
+    let mesh = dependency.spec.ports.iter().filter_map(|port| port.published);
+    let host = dependency.spec.task.host_ports.iter().map(|port| port.published);
+    mesh.chain(host).any(|published| driver.server_port() == Some(published))
 }

@@ -7,6 +7,7 @@ pub(crate) mod file_refs;
 pub mod follow_tag;
 pub(crate) mod foreign_writers;
 pub mod image_volumes;
+pub(crate) mod left_out_nodes;
 pub(crate) mod mode_validation;
 mod mount_changes;
 mod quorum_hints;

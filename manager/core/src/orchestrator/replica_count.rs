@@ -5,7 +5,7 @@ use crate::orchestrator::{global, job};
 use crate::store::State;
 use std::collections::BTreeSet;
 use weft_proto::ServiceId;
-use weft_proto::object::{Service, Task};
+use weft_proto::object::{Node, Service, Task};
 use weft_proto::spec::Mode;
 use weft_proto::task_state::TaskState;
 
@@ -41,10 +41,19 @@ pub fn count(state: &State, service: &Service) -> Count {
                 .filter(|node| node_eligibility(node, spec) == NodeEligibility::Run)
                 .count()
         }
-        Mode::GlobalJob => job::participants(state, service),
+        Mode::GlobalJob => job::participants(state, service).count(),
     };
     let completed = done.len().min(wanted);
     Count { running: number(running), wanted: number(wanted), completed: number(completed) }
+}
+
+/// Returns the nodes that take part in the run of a global job, but are down. They catch up when they
+/// return.
+pub fn absent_participants<'a>(state: &'a State, service: &'a Service) -> Vec<&'a Node> {
+    if service.spec.mode != Mode::GlobalJob || service.stopped {
+        return Vec::new();
+    }
+    job::participants(state, service).filter(|node| !is_up(node)).collect()
 }
 
 /// Returns the tasks of a service that count as running.

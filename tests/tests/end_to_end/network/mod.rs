@@ -2,6 +2,7 @@
 
 pub(crate) mod attachments;
 pub(crate) mod balancers;
+mod broken_task;
 pub(crate) mod compose_defaults;
 pub(crate) mod drift;
 pub(crate) mod encryption;

@@ -139,6 +139,9 @@ pub(super) async fn run(context: &CliContext, mut args: UpdateArgs) -> anyhow::R
         eprintln!("{note}");
     }
     vip_scheduler::warn_unsupported(&client, &service).await;
+    if args.force {
+        return wait::converge_forced(context, &client, &wait, &service).await;
+    }
     wait::converge(context, &client, &wait, &service).await
 }
 

@@ -1,13 +1,11 @@
 //! Has the step converged? One rule must say that it has, and none that something is left.
 
+use crate::release::step_tasks;
 use crate::release::verdict::Verdict;
 use crate::release::verdict::facts::Facts;
-use crate::release::{members, step_tasks};
 use std::time::Duration;
-use weft_core::orchestrator;
-use weft_core::store::State;
 use weft_deploy::progress::Progress;
-use weft_proto::object::{ReleaseStep, StackRelease, Task, UpdateState};
+use weft_proto::object::{Task, UpdateState};
 use weft_proto::task_state::TaskState;
 
 /// After this, a service that has not converged no longer keeps the next release waiting.
@@ -44,7 +42,7 @@ fn canaries_run(facts: &Facts<'_>) -> bool {
 pub(super) fn only_last_task_is_monitored(facts: &Facts<'_>) -> bool {
     facts.update == Some(UpdateState::Updating)
         && Progress { update_status: None, ..facts.progress.clone() }.is_complete()
-        && is_reversible(facts.state, facts.release)
+        && facts.overview.is_reversible()
 }
 
 fn port_is_closed(facts: &Facts<'_>) -> bool {
@@ -81,20 +79,4 @@ pub(super) fn unconverged(facts: &Facts<'_>) -> Verdict {
         now.since(step.since) > STALLED_AFTER || tasks.iter().any(is_stuck)
     };
     if stalls { Verdict::Stalled } else { Verdict::Converging }
-}
-
-/// Checks whether a failure would undo all that the release does, however far it has come.
-fn is_reversible(state: &State, release: &StackRelease) -> bool {
-    let keeps_no_data = |step: &ReleaseStep| {
-        state.service(step.id).is_some_and(|it| {
-            step.before.as_ref().is_some_and(|old| old.task.mounts == step.spec.task.mounts)
-                && orchestrator::exclusive_data_of_service(state, it).is_none()
-        })
-    };
-    !release.goes_back()
-        && release.steps().iter().filter(|it| it.has_acted() || members::changes_spec(it)).all(
-            |step| {
-                step.rolls_back && !step.runs_once() && !step.unproven_before && keeps_no_data(step)
-            },
-        )
 }

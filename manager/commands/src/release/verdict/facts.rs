@@ -1,10 +1,11 @@
 //! Derives what the rules need to know about a step.
 
+use crate::release::step_tasks;
 use crate::release::verdict::closed_port::ClosedPort;
 use crate::release::verdict::joiners::Joiners;
-use crate::release::{members, step_tasks};
+use crate::release::verdict::overview::Overview;
+use crate::service::left_out_nodes;
 use std::time::Duration;
-use weft_core::orchestrator;
 use weft_core::store::State;
 use weft_deploy::plan::is_paused;
 use weft_deploy::progress;
@@ -20,10 +21,11 @@ use weft_proto::time::Timestamp;
 pub(super) struct Facts<'a> {
     pub(super) state: &'a State,
     pub(super) release: &'a StackRelease,
+    pub(super) overview: &'a Overview<'a>,
     pub(super) step: &'a ReleaseStep,
     pub(super) service: &'a Service,
     pub(super) now: Timestamp,
-    /// Its tasks of all specs, except those on nodes that are down.
+    /// Its tasks of all specs, except those on nodes that are down or left out.
     pub(super) tasks: Vec<&'a Task>,
     /// The state of its rolling update, unless that had ended before the step.
     pub(super) update: Option<UpdateState>,
@@ -39,33 +41,38 @@ pub(super) struct Facts<'a> {
 
 impl<'a> Facts<'a> {
     pub(super) fn derive(
-        state: &'a State,
-        release: &'a StackRelease,
+        overview: &'a Overview<'a>,
         step: &'a ReleaseStep,
         service: &'a Service,
         now: Timestamp,
     ) -> Self {
-        let tasks = step_tasks::tasks(state, service.id);
-        let min_run = min_run(state, release, step, service, &tasks);
+        let (state, release) = (overview.state, overview.release);
+        let (tasks, wanted) = step_tasks::judged(state, service);
+        let min_run = min_run(overview, step, service, &tasks);
         let update = update_state(step, service);
-        let mut dependencies = release.steps().iter().flat_map(|other| &other.after);
         let goal = Goal {
-            wanted: orchestrator::count(state, service).wanted,
+            wanted,
             since: step.since,
             update,
             patient: step.awaited,
             min_run: Some(min_run),
-            is_dependency: dependencies.any(|it| it.waits && it.service == step.spec.name),
+            // That matters only if it has no task.
+            is_dependency: wanted == 0 && overview.is_dependency(&step.spec.name),
             shortage: step.shortage,
+            started_run: step.role() == Role::Job && step.has_acted(),
         };
         let mut progress = progress::evaluate(service, tasks.iter().copied(), &goal);
         let closed_port = ClosedPort::find(state, release, step, service, &tasks);
-        let joiners = Joiners::of(state, release, step, service);
+        let joiners = Joiners::of(overview, step, service);
         let waits = closed_port.map(|it| format!("{}: waiting until it listens", it.task.name()));
         progress.reasons.extend(waits);
+        if service.spec.mode.is_global() && !progress.awaits_schedule {
+            progress.warnings.extend(left_out_nodes::warnings(state, service));
+        }
         Facts {
             state,
             release,
+            overview,
             step,
             service,
             now,
@@ -103,12 +110,16 @@ fn update_state(step: &ReleaseStep, service: &Service) -> Option<UpdateState> {
 
 /// Like [`replica::min_run`], but the tasks of a failed release are no standard.
 fn min_run(
-    state: &State,
-    release: &StackRelease,
+    overview: &Overview<'_>,
     step: &ReleaseStep,
     service: &Service,
     tasks: &[&Task],
 ) -> Duration {
+    // It is only ever compared with the time of such a task.
+    if !tasks.iter().any(|task| task.status.state == TaskState::Complete) {
+        return Duration::ZERO;
+    }
+    let (state, release) = (overview.state, overview.release);
     let usual = replica::min_run(service, tasks);
     let has_worked = || {
         state.releases_of(release.stack.as_str()).iter().any(|it| {
@@ -121,10 +132,7 @@ fn min_run(
     if step.unproven_before && step.role() != Role::OneShot && !release.goes_back() && has_worked()
     {
         usual.max(MIN_RUN)
-    } else if step.before.is_some()
-        && !step.replaces_tasks()
-        && release.steps().iter().any(members::changes_spec)
-    {
+    } else if step.before.is_some() && !step.replaces_tasks() && overview.changes_specs() {
         // It exits as it did before, which is not what this release is about.
         Duration::ZERO
     } else {
@@ -140,8 +148,6 @@ pub(in crate::release) fn has_completed(
     service: &Service,
 ) -> bool {
     let tasks = step_tasks::tasks(state, service.id);
-    tasks.iter().any(|it| {
-        service.is_completed_by(it)
-            && !ended_badly(it, &tasks, min_run(state, release, step, service, &tasks))
-    })
+    let min_run = min_run(&Overview::of(state, release), step, service, &tasks);
+    tasks.iter().any(|it| service.is_completed_by(it) && !ended_badly(it, &tasks, min_run))
 }

@@ -4,10 +4,10 @@
 //! monitored until they work too.
 
 use crate::release::step_tasks;
+use crate::release::verdict::overview::Overview;
 use weft_core::shared_network;
-use weft_core::store::State;
 use weft_deploy::replica::ATTEMPTS;
-use weft_proto::object::{ReleaseStep, Service, StackRelease, StepGoal, StepState, Task};
+use weft_proto::object::{ReleaseStep, Service, StackRelease, Task};
 use weft_proto::spec::RestartCondition;
 use weft_proto::time::Timestamp;
 
@@ -23,21 +23,11 @@ pub(super) struct Joiners<'a> {
 }
 
 impl<'a> Joiners<'a> {
-    pub(super) fn of(
-        state: &'a State,
-        release: &StackRelease,
-        step: &ReleaseStep,
-        owner: &Service,
-    ) -> Self {
+    pub(super) fn of(overview: &Overview<'a>, step: &ReleaseStep, owner: &Service) -> Self {
+        let (state, release) = (overview.state, overview.release);
         if !step.has_acted() || !owner.spec.task.options.shares_network {
             return Joiners::default();
         }
-        let is_coming = |other: &ReleaseStep| {
-            let named = other.spec.task.options.network_owner.as_ref();
-            other.goal == StepGoal::Deploy
-                && other.state == StepState::Pending
-                && named.is_some_and(|it| it.service == owner.spec.name)
-        };
         let services = shared_network::joiners(state, &owner.spec);
         let servers = services.iter().filter(|it| !it.spec.mode.is_job());
         let tasks: Vec<&Task> = servers.flat_map(|it| step_tasks::tasks(state, it.id)).collect();
@@ -60,7 +50,8 @@ impl<'a> Joiners<'a> {
             earlier + 1 >= ATTEMPTS || task.spec.restart.condition == RestartCondition::None
         };
         Joiners {
-            are_starting: release.steps().iter().any(is_coming) || tasks.iter().any(is_changing),
+            are_starting: overview.has_pending_joiner(&owner.spec.name)
+                || tasks.iter().any(is_changing),
             last_start: starts.max().filter(|at| *at > step.since),
             failed: failures.enumerate().find(is_last).map(|(_, task)| *task),
         }

@@ -10,9 +10,11 @@ mod facts;
 mod failure;
 mod joiners;
 mod monitoring;
+mod overview;
 
 pub(super) use facts::has_completed;
 pub(super) use joiners::follows_its_owner;
+pub(super) use overview::Overview;
 
 use crate::release::samples::Traffic;
 use crate::release::step_tasks;
@@ -21,10 +23,10 @@ use facts::Facts;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use weft_core::store::State;
-use weft_deploy::progress::Progress;
+use weft_deploy::progress::{self, Goal, Progress};
 use weft_proto::object::{ReleaseStep, StackRelease, StepGoal, StepState};
 use weft_proto::time::Timestamp;
-use weft_proto::{NodeId, TaskId};
+use weft_proto::{NodeId, TaskId, wire};
 
 /// What a verdict depends on besides the state.
 #[derive(Debug, Default)]
@@ -66,6 +68,16 @@ pub(super) fn judge(
     step: &ReleaseStep,
     seen: &Observed,
 ) -> (Verdict, Progress) {
+    judge_in(&Overview::of(state, release), step, seen)
+}
+
+/// The same for one of many steps, which share the `overview`.
+pub(super) fn judge_in(
+    overview: &Overview<'_>,
+    step: &ReleaseStep,
+    seen: &Observed,
+) -> (Verdict, Progress) {
+    let state = overview.state;
     if matches!(step.goal, StepGoal::Stop | StepGoal::Remove) {
         let surplus = step_tasks::live_tasks(state, step.id);
         let verdict = if surplus == 0 { Verdict::Works } else { Verdict::Converging };
@@ -73,14 +85,21 @@ pub(super) fn judge(
     }
     let service = match failure::own_service(state, step) {
         Ok(service) => service,
-        Err(failed) => return (failed, Progress::default()),
+        Err(failed) => return (failed, current_progress(state, step)),
     };
-    let mut facts = Facts::derive(state, release, step, service, seen.now);
+    let mut facts = Facts::derive(overview, step, service, seen.now);
     (verdict(&mut facts, seen), facts.progress)
 }
 
+/// Returns how far a service is with a spec that is no longer the step's.
+fn current_progress(state: &State, step: &ReleaseStep) -> Progress {
+    let Some(service) = state.service(step.id) else { return Progress::default() };
+    let (tasks, wanted) = step_tasks::judged(state, service);
+    progress::evaluate(service, tasks, &Goal { wanted, ..Goal::of(service) })
+}
+
 fn verdict(facts: &mut Facts<'_>, seen: &Observed) -> Verdict {
-    if facts.service.stopped {
+    if facts.service.stopped || facts.progress.awaits_schedule {
         return Verdict::Works;
     }
     if let Some(error) = failure::find(facts) {
@@ -89,11 +108,19 @@ fn verdict(facts: &mut Facts<'_>, seen: &Observed) -> Verdict {
     if !convergence::has_converged(facts) {
         return convergence::unconverged(facts);
     }
-    let Some(unprogrammed) = unprogrammed_nodes(facts, seen) else {
+    let Some(balancing) = load_balancing(facts, seen) else {
         return Verdict::Converging;
     };
-    if !unprogrammed.is_empty() {
-        facts.progress.unprogrammed = unprogrammed;
+    facts.progress.warnings.extend(balancing.warnings);
+    if !balancing.failure.is_empty() {
+        // What a node cannot do never stands in the way of a rollback.
+        if !facts.release.goes_back() {
+            return Verdict::Failed { error: balancing.failure, task: None };
+        }
+        facts.progress.warnings.push(balancing.failure);
+    }
+    if !balancing.behind_hostnames.is_empty() {
+        facts.progress.unprogrammed = balancing.behind_hostnames;
         return convergence::unconverged(facts);
     }
     if convergence::awaits_joiners(facts) {
@@ -104,11 +131,11 @@ fn verdict(facts: &mut Facts<'_>, seen: &Observed) -> Verdict {
     if monitoring::has_run_long_enough(facts) { Verdict::Works } else { Verdict::Monitored }
 }
 
-/// Names the nodes that do not send traffic to the step's new tasks yet; `None` if that is unknown.
-fn unprogrammed_nodes(facts: &Facts<'_>, seen: &Observed) -> Option<Vec<String>> {
+/// Says whether the nodes send traffic to the step's new tasks; `None` if that is unknown.
+fn load_balancing(facts: &Facts<'_>, seen: &Observed) -> Option<wire::GetProgrammedResponse> {
     if !facts.step.has_acted() || facts.progress.is_job {
-        return Some(Vec::new());
+        return Some(wire::GetProgrammedResponse::default());
     }
     let applied = seen.applied.as_ref()?;
-    Some(applied_endpoints::lagging(facts.state, facts.service, applied).behind_hostnames)
+    Some(applied_endpoints::lagging(facts.state, facts.service, applied))
 }

@@ -14,4 +14,5 @@ mod shared_network;
 mod shortages;
 mod slow_starts;
 pub(super) mod stack;
+mod stuck_nodes;
 mod verdicts;
