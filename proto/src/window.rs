@@ -200,6 +200,10 @@ const NEW_FIELDS: &[(&str, Uses)] = &[
         |object| matches!(object, Object::Node(it) if !it.description.left_ports.is_empty()),
     ),
     (
+        "NodeDescription.errors",
+        |object| matches!(object, Object::Node(it) if !it.description.errors.is_empty()),
+    ),
+    (
         "DataReport.skipped_files",
         |object| matches!(object, Object::Node(it) if !it.description.data.skipped_files.is_empty()),
     ),

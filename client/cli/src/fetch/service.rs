@@ -140,13 +140,15 @@ pub(crate) async fn service_in_use(
     })
 }
 
-/// Fetches the hostnames of nodes whose data plane does not know the service's current tasks yet.
-/// Empty if the manager does not know.
-pub(crate) async fn unprogrammed(client: &Client, target: &str) -> anyhow::Result<Vec<String>> {
+/// Fetches how far the data planes of the nodes are with the service's current tasks.
+pub(crate) async fn programmed(
+    client: &Client,
+    target: &str,
+) -> anyhow::Result<wire::GetProgrammedResponse> {
     let request =
         wire::GetProgrammedRequest { service: target.to_owned(), read: client.read_options() };
     let response = client.control().get_programmed(request).await.map_err(RequestError::from)?;
-    Ok(response.into_inner().behind_hostnames)
+    Ok(response.into_inner())
 }
 
 /// Fetches the tasks of a service, or of all with an empty target, with the names of nodes.

@@ -3,7 +3,7 @@
 use crate::release::history::fail;
 use crate::release::round::Round;
 use crate::release::traffic::{self, Finding};
-use crate::release::verdict::{self, Observed, Verdict};
+use crate::release::verdict::{self, Observed, Overview, Verdict};
 use crate::release::{members, step_tasks};
 use weft_core::orchestrator;
 use weft_core::store::{State, status_update};
@@ -24,12 +24,15 @@ impl Round<'_> {
     /// Judges the steps that have been taken.
     pub(super) fn judge(&mut self) -> Judgment {
         let (state, seen, release) = (self.state, self.seen, self.release.clone());
+        let overview = Overview::of(state, &release);
         let mut verdicts = Vec::new();
         let mut findings = traffic::judge(state, &release, &seen.traffic);
         let steps = self.release.steps_mut();
         for at in 0..steps.len() {
             let finding = findings.remove(&steps[at].id);
-            match steps.update(at, |step| judge_step(state, &release, step, finding, seen)) {
+            match steps
+                .update(at, |step| judge_step(state, &release, &overview, step, finding, seen))
+            {
                 Some(Verdict::Failed { .. }) => {
                     let step = &steps[at];
                     let action = step.spec.update.failure_action;
@@ -50,6 +53,7 @@ impl Round<'_> {
 fn judge_step(
     state: &State,
     release: &StackRelease,
+    overview: &Overview<'_>,
     step: &mut ReleaseStep,
     finding: Option<Finding>,
     seen: &Observed,
@@ -68,7 +72,7 @@ fn judge_step(
     let is_watched = step.state == StepState::Ready && step.has_acted() && !step.spec.mode.is_job();
     step.requests_fail = finding >= Some(Finding::Doubtful);
     let own = (step.state == StepState::Applied || is_watched)
-        .then(|| verdict::judge(state, release, step, seen).0);
+        .then(|| verdict::judge_in(overview, step, seen).0);
     let verdict = match (own, finding) {
         (None, None) => return None,
         (Some(failed @ Verdict::Failed { .. }), _) => failed,

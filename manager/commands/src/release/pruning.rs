@@ -113,10 +113,11 @@ pub(super) fn has_begun(release: &StackRelease) -> bool {
 
 /// Checks whether all services that the release has changed so far work.
 fn others_work(state: &State, release: &StackRelease, seen: &Observed) -> bool {
+    let overview = verdict::Overview::of(state, release);
     let mut changed =
         release.steps().iter().filter(|it| it.goal == StepGoal::Deploy && it.has_acted());
     changed.all(|step| {
-        !step.requests_fail && verdict::judge(state, release, step, seen).0 == Verdict::Works
+        !step.requests_fail && verdict::judge_in(&overview, step, seen).0 == Verdict::Works
     })
 }
 

@@ -2,7 +2,7 @@
 
 use crate::release::history::fail;
 use crate::release::round::{Round, skipped};
-use crate::release::{judging, new_volumes, pacing, pruning, start};
+use crate::release::{judging, new_volumes, pacing, pruning, start, step_tasks};
 use weft_core::store::State;
 use weft_core::transaction::Decision;
 use weft_proto::Name;
@@ -121,7 +121,8 @@ impl Round<'_> {
         }
         // A rollback does not wait for a sick service that it has not touched.
         let waits = dependency.waits && (other.has_acted() || !self.release.goes_back())
-            || pacing::is_restarted(state, other);
+            || pacing::is_restarted(state, other)
+            || other.has_acted() && step_tasks::logs_to(step, other);
         let is_starting = || {
             other.state == StepState::Applied
                 || pacing::is_healthy_early(state, other, self.seen.now)

@@ -8,6 +8,7 @@ pub mod follow_tag;
 pub(crate) mod foreign_writers;
 pub mod image_volumes;
 pub mod job_runs;
+pub(crate) mod left_out_nodes;
 pub(crate) mod mode_validation;
 mod mount_changes;
 pub(crate) mod probe_label;

@@ -13,7 +13,7 @@ use crate::orchestrator::slot_history::task_histories;
 use crate::orchestrator::slot_tasks::Slot;
 use crate::orchestrator::{run_history, run_timeout};
 use crate::store::State;
-use weft_proto::object::{JobRun, RunTrigger, Service, Task};
+use weft_proto::object::{JobRun, Node, RunTrigger, Service, Task};
 use weft_proto::spec::Mode;
 use weft_proto::task_state::{DesiredState, TaskState};
 use weft_proto::time::Timestamp;
@@ -232,15 +232,18 @@ fn is_stuck(state: &State, task: &Task) -> bool {
         && node.is_some_and(|node| node.blocking_condition(&task.spec).is_some())
 }
 
-/// Counts the nodes that take part in the current run of a global job. All existing nodes take part
+/// Lists the nodes that take part in the current run of a global job. All existing nodes take part
 /// in a run that the leader has yet to start.
-pub(super) fn participants(state: &State, service: &Service) -> usize {
+pub(super) fn participants<'a>(
+    state: &'a State,
+    service: &'a Service,
+) -> impl Iterator<Item = &'a Node> {
     let mut run = service.run.unwrap_or(JobRun::new(1));
     if run.started == Timestamp::default() {
         run.started = Timestamp::from_millis(i64::MAX);
     }
-    let nodes = state.nodes();
-    nodes.filter(|node| takes_part(node, service, run)).count()
+    let nodes = state.nodes().map(|node| &**node);
+    nodes.filter(move |node| takes_part(node, service, run))
 }
 
 impl Slot {

@@ -2,6 +2,7 @@
 
 mod clocks;
 mod data;
+mod foreign_work;
 mod history;
 mod new_volumes;
 mod outcomes;
@@ -14,4 +15,5 @@ mod shared_network;
 mod shortages;
 mod slow_starts;
 pub(super) mod stack;
+mod stuck_nodes;
 mod verdicts;
