@@ -30,9 +30,20 @@ pub(super) fn check(world: &mut World, before: &State) {
         check_prepared_before_stop(before, &after);
     }
     for release in after.releases().filter(|it| it.meta.version == after.revision()) {
-        let stored = StackRelease::try_from(wire::StackRelease::from(&**release));
-        assert_eq!(stored.unwrap(), **release, "a release does not survive its encoding");
+        let written = with_changed_steps(before, release);
+        let stored = StackRelease::try_from(wire::StackRelease::from(&written));
+        assert_eq!(stored.unwrap(), written, "a release does not survive its encoding");
     }
+}
+
+/// Leaves out the steps that were checked before, which are most of those of a large stack.
+fn with_changed_steps(before: &State, release: &StackRelease) -> StackRelease {
+    let mut written = release.clone();
+    let old = before.stack_release(release.id);
+    if let Some(changed) = old.and_then(|old| release.steps().changed_since(old.steps())) {
+        *written.steps_mut() = changed.into_iter().map(|(_, step)| step.clone()).collect();
+    }
+    written
 }
 
 pub(crate) fn is_up(state: &State, task: &Task) -> bool {

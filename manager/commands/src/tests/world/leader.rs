@@ -12,6 +12,7 @@ use weft_core::problems;
 use weft_core::problems::Timeline;
 use weft_core::store::ChangeSet;
 use weft_proto::NodeId;
+use weft_proto::command::Change;
 use weft_proto::time::Timestamp;
 
 /// Interval at which problems are looked for, as in the daemon.
@@ -38,6 +39,8 @@ pub(crate) struct Leader {
     /// What the routers have reported.
     pub(crate) reports: problems::Observations,
     pub(crate) fault: Option<(&'static str, Fault)>,
+    /// What each round of the releases has proposed, once a test has asked for that.
+    pub(crate) proposed: Option<Vec<Vec<Change>>>,
 }
 
 impl Default for Leader {
@@ -50,6 +53,7 @@ impl Default for Leader {
             reports: Default::default(),
             routers: Routers::default(),
             fault: None,
+            proposed: None,
         }
     }
 }
@@ -85,6 +89,11 @@ impl World {
             let (view, now) = (self.view(), self.now());
             self.leader.routers.ask(&view, &queries, now, fault == Some(Fault::IgnoresErrors));
             round = controller.round(&view, &Observer { world: self, fault });
+        }
+        if let Some(proposed) = &mut self.leader.proposed
+            && controller.name() == "releases"
+        {
+            proposed.push(round.transactions.iter().flat_map(|it| it.changes.clone()).collect());
         }
         if fault == Some(Fault::LostWrites) {
             return;
