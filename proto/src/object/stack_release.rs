@@ -348,6 +348,16 @@ impl ReleaseStep {
             && self.before.as_ref().is_some_and(|old| !self.spec.task.keeps_tasks_of(&old.task))
     }
 
+    /// Checks whether it gives an existing service other mounts.
+    pub fn remounts(&self) -> bool {
+        self.before.as_ref().is_some_and(|old| old.task.mounts != self.spec.task.mounts)
+    }
+
+    /// Checks whether what it has done keeps its release from going back by itself.
+    pub fn is_one_way(&self) -> bool {
+        self.has_acted() && (self.runs_once() || self.unproven_before)
+    }
+
     /// Checks whether it has yet to be taken, or to converge.
     pub fn is_open(&self) -> bool {
         matches!(self.state, StepState::Pending | StepState::Applied)

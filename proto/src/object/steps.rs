@@ -2,7 +2,7 @@
 
 use crate::name::Name;
 use crate::object::ReleaseStep;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Index;
 use std::sync::Arc;
 use std::{fmt, slice};
@@ -11,12 +11,19 @@ use std::{fmt, slice};
 ///
 /// Each transaction copies a release, changes a few steps and compares the result with the original.
 /// A copy therefore shares every step until that step changes, and shared steps are compared by
-/// their address. There is no `iter_mut`, because it would have to copy them all.
+/// their address. There is no `iter_mut`, because it would have to copy them all. Questions about
+/// all steps are asked once for each of them, so their answers are kept up to date here.
 #[derive(Clone, Default)]
 pub struct Steps {
     steps: Arc<Vec<Arc<ReleaseStep>>>,
     /// The position of the first step for each service.
     positions: Arc<BTreeMap<Name, usize>>,
+    /// The services that steps depend on.
+    dependencies: Arc<BTreeSet<Name>>,
+    /// The number of steps that [remount](ReleaseStep::remounts).
+    remounting: usize,
+    /// The number of steps that are [one-way](ReleaseStep::is_one_way).
+    one_way: usize,
 }
 
 impl Steps {
@@ -45,11 +52,35 @@ impl Steps {
         self.position(service).map(|at| &self[at])
     }
 
+    /// Checks whether a step depends on a service.
+    pub fn has_dependents(&self, service: &Name) -> bool {
+        self.dependencies.contains(service)
+    }
+
+    /// Checks whether any step [remounts](ReleaseStep::remounts).
+    pub fn any_remounts(&self) -> bool {
+        self.remounting > 0
+    }
+
+    /// Checks whether any step is [one-way](ReleaseStep::is_one_way).
+    pub fn any_is_one_way(&self) -> bool {
+        self.one_way > 0
+    }
+
     /// Adds a step at the end.
     pub fn push(&mut self, step: ReleaseStep) {
+        self.push_shared(Arc::new(step));
+    }
+
+    fn push_shared(&mut self, step: Arc<ReleaseStep>) {
         let at = self.len();
         Arc::make_mut(&mut self.positions).entry(step.spec.name.clone()).or_insert(at);
-        Arc::make_mut(&mut self.steps).push(Arc::new(step));
+        for dependency in &step.after {
+            Arc::make_mut(&mut self.dependencies).insert(dependency.service.clone());
+        }
+        self.remounting += usize::from(step.remounts());
+        self.one_way += usize::from(step.is_one_way());
+        Arc::make_mut(&mut self.steps).push(step);
     }
 
     /// Replaces the step at a position. If the two are equal, the old one stays shared.
@@ -61,14 +92,16 @@ impl Steps {
         if self[at] == step {
             return;
         }
-        let is_renamed = self[at].spec.name != step.spec.name;
-        Arc::make_mut(&mut self.steps)[at] = Arc::new(step);
-        if is_renamed {
-            let mut positions = BTreeMap::new();
-            for (at, step) in self.iter().enumerate() {
-                positions.entry(step.spec.name.clone()).or_insert(at);
-            }
-            self.positions = Arc::new(positions);
+        let old = std::mem::replace(&mut Arc::make_mut(&mut self.steps)[at], Arc::new(step));
+        let new = Arc::clone(&self.steps[at]);
+        if old.spec.name == new.spec.name && old.after == new.after {
+            self.remounting += usize::from(new.remounts());
+            self.remounting -= usize::from(old.remounts());
+            self.one_way += usize::from(new.is_one_way());
+            self.one_way -= usize::from(old.is_one_way());
+        } else {
+            let steps = std::mem::take(self).steps;
+            steps.iter().for_each(|step| self.push_shared(Arc::clone(step)));
         }
     }
 
@@ -189,7 +222,8 @@ impl ExactSizeIterator for StepsIter<'_> {}
 mod tests {
     use super::*;
     use crate::fixture;
-    use crate::object::{StepGoal, StepState};
+    use crate::object::{StepAction, StepDependency, StepGoal, StepState};
+    use crate::spec::{Mount, MountSource, VolumeSource};
 
     fn step(n: u8) -> ReleaseStep {
         let service = fixture::service(n, 1);
@@ -227,6 +261,30 @@ mod tests {
             assert_eq!(other.changed_since(&old), None);
             assert_ne!(other, old);
         }
+    }
+
+    #[test]
+    fn the_answers_about_all_steps_follow_each_change() {
+        let first = step(1).spec.name;
+        let answers =
+            |it: &Steps| [it.has_dependents(&first), it.any_remounts(), it.any_is_one_way()];
+        let mut all = steps(&[1, 2]);
+        assert_eq!(answers(&all), [false; 3]);
+        all.update(0, |step| {
+            let source = MountSource::Volume(VolumeSource::default());
+            step.before = Some(step.spec.clone());
+            step.spec.task.mounts =
+                vec![Mount { target: "/data".into(), read_only: false, source }];
+            (step.action, step.unproven_before) = (StepAction::Update, true);
+        });
+        assert_eq!(answers(&all), [false, true, true]);
+        let dependency = StepDependency { service: first.clone(), waits: true, required: true };
+        all.update(1, |step| step.after = vec![dependency]);
+        assert_eq!(answers(&all), [true; 3]);
+        all.set(0, step(1));
+        assert_eq!(answers(&all), [true, false, false]);
+        all.set(1, step(2));
+        assert_eq!(answers(&all), [false; 3]);
     }
 
     #[test]

@@ -25,15 +25,16 @@ pub(super) fn problems(state: &State, of_services: &mut [Problem], now: Timestam
         let started = state.releases_of(stack).into_iter().filter(|release| release.started);
         let Some(release) = started.max_by_key(|release| release.number) else { continue };
         let Some(mut problem) = of_release(state, release, now) else { continue };
-        let has_failed = |name: &str| {
-            let mut steps = release.services.iter().chain(&release.undo);
-            steps.any(|step| step.spec.name.as_str() == name && step.state == StepState::Failed)
-        };
+        let steps = release.services.iter().chain(&release.undo);
+        let failed: BTreeSet<&str> = steps
+            .filter(|it| it.state == StepState::Failed)
+            .map(|it| it.spec.name.as_str())
+            .collect();
         for own in of_services.iter_mut().filter(|it| !it.inhibited && it.stacks.contains(stack)) {
             if own.cause == UPDATE_ROLLED_BACK {
                 own.inhibited = true;
             } else if release.state != ReleaseState::RolledBack
-                && has_failed(&own.object.name)
+                && failed.contains(own.object.name.as_str())
                 && !is_about_old_task(state, own)
             {
                 problem.hide(own);

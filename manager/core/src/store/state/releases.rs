@@ -45,9 +45,7 @@ impl State {
     /// by itself would otherwise have nothing left if that fails.
     pub fn overlap(&self, service: &Service) -> Option<Duration> {
         let (release, step) = self.updating_release(service)?;
-        let mut taken = release.services.iter().filter(|other| other.has_acted());
-        let is_one_way = taken.any(|other| other.runs_once() || other.unproven_before);
-        (step.rolls_back && is_one_way).then_some(step.monitor)
+        (step.rolls_back && release.services.any_is_one_way()).then_some(step.monitor)
     }
 
     /// Checks whether an open release waits for a job to complete.
@@ -60,8 +58,8 @@ impl State {
     pub(crate) fn has_dependents(&self, service: &Service) -> bool {
         let releases =
             stack_of(&service.spec.labels).map(|stack| self.releases_of(stack)).unwrap_or_default();
-        let steps = releases.iter().rfind(|it| it.started).into_iter().flat_map(|it| &it.services);
-        steps.flat_map(|step| &step.after).any(|it| it.service == service.spec.name)
+        let current = releases.iter().rfind(|it| it.started);
+        current.is_some_and(|it| it.services.has_dependents(&service.spec.name))
     }
 
     /// Returns the release and the step that have begun the update of a service.
