@@ -47,13 +47,19 @@ pub fn takes_over(
     new: &ServiceSpec,
     writer: &ServiceSpec,
 ) -> Option<DataSource> {
-    let before = old.map(written_data).unwrap_or_default();
-    let written = written_data(writer);
-    written_data(new).into_iter().find(|data| written.contains(data) && !before.contains(data))
+    newly_written_data(old, new).intersection(&written_data(writer)).next().cloned()
+}
+
+/// Returns the data that a service starts writing to with its `new` spec.
+pub fn newly_written_data(old: Option<&ServiceSpec>, new: &ServiceSpec) -> BTreeSet<DataSource> {
+    &written_data(new) - &old.map(written_data).unwrap_or_default()
 }
 
 /// Returns the volumes and bind mounts that the tasks of a service write to.
-fn written_data(spec: &ServiceSpec) -> BTreeSet<DataSource> {
+pub fn written_data(spec: &ServiceSpec) -> BTreeSet<DataSource> {
+    if spec.task.mounts.is_empty() {
+        return BTreeSet::new();
+    }
     let written = |task: Task| -> Vec<DataSource> {
         // Any node will do: two services have the same name there if they have it everywhere.
         let mounts = task.data_mounts(Some((NodeId::FIRST, "node"))).into_iter();

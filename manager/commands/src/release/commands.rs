@@ -4,6 +4,7 @@ use crate::error::ApiError;
 use crate::release::conclusion;
 use crate::release::error::ReleaseError;
 use crate::release::history::History;
+use weft_core::store::{State, release_update};
 use weft_core::transaction::Decision;
 use weft_proto::command::Change;
 use weft_proto::object::{ReleaseKind, ReleaseState, StackRelease};
@@ -11,6 +12,7 @@ use weft_proto::wire::update_release_request::Action;
 
 /// Applies a user's action to a release, or with 0 to the running one. The outcome is its number.
 pub fn apply(
+    state: &State,
     history: &History,
     number: u64,
     action: Action,
@@ -34,7 +36,7 @@ pub fn apply(
         }
         Action::Unspecified => return Err(ApiError::Incomplete("action")),
     };
-    Ok(Decision { outcome: release.number, changes: vec![Change::update(release)] })
+    Ok(Decision { outcome: release.number, changes: vec![release_update(state, release)] })
 }
 
 fn promoted(mut release: StackRelease) -> Result<StackRelease, ReleaseError> {

@@ -5,6 +5,7 @@ use crate::release::members::changes_spec;
 use crate::release::round::Round;
 use crate::release::verdict::Verdict;
 use crate::release::{probes, rollback, step_tasks, traffic};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use weft_core::orchestrator;
 use weft_core::store::State;
@@ -28,28 +29,25 @@ impl Round<'_> {
     }
 
     /// Ends the release, holds it or begins to undo it, if it has come that far.
-    pub(super) fn conclude(&mut self, verdicts: &[Verdict]) -> Option<Vec<Change>> {
+    pub(super) fn conclude(&mut self, verdicts: &[Verdict]) {
         let (state, release) = (self.state, &self.release);
         let steps = release.steps();
 
         let mut reason = String::new();
         if fatal_failure(release).is_some() {
             // Whether going back is safe depends on how these end.
-            let remounts = |it: &ReleaseStep| {
-                it.has_acted()
-                    && it.before.as_ref().is_some_and(|old| old.task.mounts != it.spec.task.mounts)
-            };
+            let remounts = |it: &ReleaseStep| it.has_acted() && it.remounts();
             if steps.iter().any(|it| {
                 it.is_open() && (remounts(it) || rollback::may_change_data(state, release, it))
             }) {
-                return None;
+                return;
             }
             match rollback::undo(state, release) {
                 Ok(undo) if undo.is_empty() => return self.close(ReleaseState::RolledBack),
                 Ok(undo) => {
                     self.release.undo = undo;
                     self.release.state = ReleaseState::RollingBack;
-                    return None;
+                    return;
                 }
                 Err(risk) => {
                     reason = format!(
@@ -63,33 +61,32 @@ impl Round<'_> {
             step.has_acted() && update_state(state, step) == Some(UpdateState::RollingBack)
         };
         if steps.iter().any(|step| step.is_open() || rolls_back(step)) {
-            return None;
+            return;
         }
         if steps.iter().any(|step| !step.error.is_empty()) {
             self.release.reason = match release.direction() {
                 Direction::Forward | Direction::RollbackByUser => reason,
                 Direction::UndoAfterFailure => "its rollback has failed too".to_owned(),
             };
-            self.close(ReleaseState::Paused)
-        } else if verdicts.iter().any(|verdict| *verdict != Verdict::Works) {
-            None
-        } else if release.direction() == Direction::UndoAfterFailure {
-            self.close(ReleaseState::RolledBack)
-        } else if release.state == ReleaseState::Canary {
-            None
-        } else {
+            return self.close(ReleaseState::Paused);
+        }
+        if verdicts.iter().any(|verdict| *verdict != Verdict::Works) {
+            return;
+        }
+        if release.direction() == Direction::UndoAfterFailure {
+            self.close(ReleaseState::RolledBack);
+        } else if release.state != ReleaseState::Canary {
             self.note_unverified();
-            if self.release.canary.is_none() {
-                return self.close(ReleaseState::Succeeded);
+            match self.release.canary {
+                Some(_) => self.release.state = ReleaseState::Canary,
+                None => self.close(ReleaseState::Succeeded),
             }
-            self.release.state = ReleaseState::Canary;
-            None
         }
     }
 
     fn note_unverified(&mut self) {
         let release = self.release.clone();
-        let routed: Vec<_> = probes::routed(self.state, &release).map(|it| it.id).collect();
+        let routed: BTreeSet<_> = probes::routed(self.state, &release).map(|it| it.id).collect();
         let traffic = &self.seen.traffic;
         self.release.services.update_all(|step| {
             if step.baseline.is_some() && routed.contains(&step.id) {
@@ -99,7 +96,7 @@ impl Round<'_> {
     }
 
     /// Ends the release once nothing that it has begun goes on unwatched.
-    pub(super) fn close(&mut self, end: ReleaseState) -> Option<Vec<Change>> {
+    pub(super) fn close(&mut self, end: ReleaseState) {
         let state = self.state;
         let why = format!("release {} is {end}", self.release.number);
         let is_cancelled = end == ReleaseState::Cancelled && self.release.started;
@@ -112,17 +109,20 @@ impl Round<'_> {
             let is_in_the_way =
                 (step.awaited || changes_spec(step)) && step_tasks::is_working(state, step);
             if is_cancelled && (is_own_job || is_in_the_way) {
-                self.release.steps_mut().update(at, |step| step.stopped = true);
-                return Some(vec![Change::update(orchestrator::stopped(service))]);
-            }
-            if update_state(state, step) == Some(UpdateState::Updating)
+                let stop = Change::update(orchestrator::stopped(service));
+                self.write(at, ReleaseStep { stopped: true, ..step.clone() }, vec![stop]);
+            } else if update_state(state, step) == Some(UpdateState::Updating)
                 && let Some(change) = pause(state, step, FailureAction::Pause, &why, self.seen)
             {
-                return Some(vec![change]);
+                self.write(at, step.clone(), vec![change]);
+            }
+            if self.batch.is_full() {
+                return;
             }
         }
-        ended(&mut self.release, end);
-        None
+        if !self.batch.has_changes() {
+            ended(&mut self.release, end);
+        }
     }
 }
 

@@ -2,13 +2,13 @@
 //! releases.
 
 use crate::idempotency;
-use crate::release::verdict::{Observed, Verdict};
+use crate::release::verdict::{Observed, Overview, Verdict};
 use crate::release::{members, start, verdict};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use weft_core::releases::is_good;
-use weft_core::store::State;
+use weft_core::store::{State, max_release_bytes};
 use weft_proto::command::Change;
 use weft_proto::object::{
     Meta, ReleaseKind, ReleaseSource, ReleaseState, ReleaseStep, Service, StackRelease, StepGoal,
@@ -30,6 +30,8 @@ pub struct History {
     pub(super) stack: Name,
     /// The last one may be a manual change that is not stored yet, with version 0.
     pub releases: Vec<Arc<StackRelease>>,
+    /// Maximum size of a release that can be stored, in bytes.
+    pub(super) max_bytes: usize,
 }
 
 impl History {
@@ -45,7 +47,8 @@ impl History {
         now: Timestamp,
     ) -> History {
         let releases = state.releases_of(stack.as_str()).into_iter().cloned().collect();
-        let mut history = History { stack: stack.clone(), releases };
+        let mut history =
+            History { stack: stack.clone(), releases, max_bytes: max_release_bytes(state) };
         let manual = history.manual_change(state, services, now);
         history.releases.extend(manual.map(Arc::new));
         history
@@ -87,7 +90,8 @@ impl History {
 
     /// Returns the change that stores the manual change. Nothing will watch it from then on.
     pub(super) fn record(&self) -> Option<Change> {
-        let manual = self.releases.last().filter(|it| it.meta.version == 0 && start::fits(it))?;
+        let manual = self.releases.last().filter(|it| it.meta.version == 0);
+        let manual = manual.filter(|it| start::final_size(it) <= self.max_bytes)?;
         let state = if manual.state.has_ended() { manual.state } else { ReleaseState::Superseded };
         Some(Change::create(StackRelease { state, ..StackRelease::clone(manual) }))
     }
@@ -125,6 +129,9 @@ impl History {
         let seen = Observed { now, ..Observed::default() };
         let present = std::mem::take(&mut release.services);
         let mut steps = Vec::from_iter(present.iter().cloned().chain(removed));
+        let changed: BTreeSet<_> = changed.iter().map(|service| service.id).collect();
+        let last_has_failed = last.is_some_and(|it| !is_good(it));
+        let overview = &Overview::of(state, &release);
         for step in &mut steps {
             let earlier = earlier(&step.spec.name);
             step.before = earlier.and_then(left_by).cloned();
@@ -133,18 +140,16 @@ impl History {
             }
 
             step.state = StepState::Ready;
-            let is_changed = changed.iter().any(|service| service.id == step.id);
+            let is_changed = changed.contains(&step.id);
             // Only a release looks at requests, so only a release can show that they work again.
             step.requests_fail = step.goal != StepGoal::Remove
                 && earlier.is_some_and(|it| it.requests_fail && it.state == StepState::Failed)
                 && !self.has_worked(&step.spec);
             step.unproven_before |= step.requests_fail;
-            if step.requests_fail
-                || step.unproven_before && !is_changed && last.is_some_and(|it| !is_good(it))
-            {
+            if step.requests_fail || step.unproven_before && !is_changed && last_has_failed {
                 fail(step, "it has failed in an earlier release, and was not deployed since");
             } else if is_changed {
-                assess(state, &release, step, &seen);
+                assess(state, overview, step, &seen);
             }
         }
         let has = |state| steps.iter().any(|step| step.state == state);
@@ -159,9 +164,10 @@ impl History {
     fn has_worked(&self, spec: &ServiceSpec) -> bool {
         self.releases
             .iter()
-            .filter(|it| is_good(it))
-            .filter_map(|it| it.step(&spec.name))
-            .any(|it| members::same_content(&it.spec, spec))
+            .filter(|it| {
+                it.step(&spec.name).is_some_and(|it| members::same_content(&it.spec, spec))
+            })
+            .any(|it| is_good(it))
     }
 
     /// Returns the releases that are no longer kept.
@@ -185,13 +191,13 @@ impl History {
 }
 
 /// Gives the step of a manual change the state that its service has now.
-fn assess(state: &State, release: &StackRelease, step: &mut ReleaseStep, seen: &Observed) {
+fn assess(state: &State, overview: &Overview<'_>, step: &mut ReleaseStep, seen: &Observed) {
     let update = state
         .service(step.id)
         .filter(|it| weft_deploy::plan::is_paused(it))
         .and_then(|it| it.update.as_ref());
     step.since = seen.now;
-    match (update, verdict::judge(state, release, step, seen).0) {
+    match (update, verdict::judge_in(overview, step, seen).0) {
         (Some(update), _) => fail(step, &format!("the update is paused: {}", update.message)),
         (None, Verdict::Failed { error, .. }) => fail(step, &error),
         (None, Verdict::Works) => {}

@@ -3,8 +3,9 @@
 use crate::release::history::fail;
 use crate::release::round::Round;
 use crate::release::traffic::{self, Finding};
-use crate::release::verdict::{self, Observed, Verdict};
+use crate::release::verdict::{self, Observed, Overview, Verdict};
 use crate::release::{members, step_tasks};
+use std::borrow::Cow;
 use weft_core::orchestrator;
 use weft_core::store::{State, status_update};
 use weft_deploy::plan::is_paused;
@@ -12,36 +13,36 @@ use weft_proto::command::Change;
 use weft_proto::object::{ReleaseStep, StackRelease, StepState};
 use weft_proto::spec::FailureAction;
 
-/// What the steps that have been taken mean for a round.
-pub(super) enum Judgment {
-    /// It goes on, with the verdicts of the steps that may still work.
-    Verdicts(Vec<Verdict>),
-    /// It ends with this change, because a failure has to pause a rolling update at once.
-    Pause(Box<Change>),
-}
-
 impl Round<'_> {
-    /// Judges the steps that have been taken.
-    pub(super) fn judge(&mut self) -> Judgment {
+    /// Judges the steps that have been taken, and returns the verdicts of those that may still work.
+    /// Returns `None` if the round ends here: a failure has to pause a rolling update at once, or the
+    /// batch is full.
+    pub(super) fn judge(&mut self) -> Option<Vec<Verdict>> {
         let (state, seen, release) = (self.state, self.seen, self.release.clone());
+        let overview = &Overview::of(state, &release);
         let mut verdicts = Vec::new();
         let mut findings = traffic::judge(state, &release, &seen.traffic);
-        let steps = self.release.steps_mut();
-        for at in 0..steps.len() {
-            let finding = findings.remove(&steps[at].id);
-            match steps.update(at, |step| judge_step(state, &release, step, finding, seen)) {
+        for (at, step) in release.steps().iter().enumerate() {
+            let finding = findings.remove(&step.id);
+            // Most steps stay as they are in most rounds.
+            let mut step = Cow::Borrowed(step);
+            let mut changes = Vec::new();
+            match judge_step(state, &release, overview, &mut step, finding, seen) {
                 Some(Verdict::Failed { .. }) => {
-                    let step = &steps[at];
                     let action = step.spec.update.failure_action;
-                    if let Some(change) = pause(state, step, action, &step.error, seen) {
-                        return Judgment::Pause(Box::new(change));
-                    }
+                    changes.extend(pause(state, &step, action, &step.error, seen));
                 }
                 Some(verdict) => verdicts.push(verdict),
                 None => {}
             }
+            if let Cow::Owned(step) = step {
+                self.write(at, step, changes);
+            }
+            if self.batch.is_full() {
+                return None;
+            }
         }
-        Judgment::Verdicts(verdicts)
+        (!self.batch.has_changes()).then_some(verdicts)
     }
 }
 
@@ -50,25 +51,31 @@ impl Round<'_> {
 fn judge_step(
     state: &State,
     release: &StackRelease,
-    step: &mut ReleaseStep,
+    overview: &Overview<'_>,
+    step: &mut Cow<'_, ReleaseStep>,
     finding: Option<Finding>,
     seen: &Observed,
 ) -> Option<Verdict> {
     if !release.goes_back()
+        && !step.has_run
         && let Some(service) = state.service(step.id)
+        && step_tasks::has_started(state, step)
+        && (step.runs_once()
+            || service.run.is_none() && verdict::has_completed(state, release, step, service))
     {
-        let completes = || verdict::has_completed(state, release, step, service);
-        step.has_run |= (step.runs_once() || service.run.is_none() && completes())
-            && step_tasks::has_started(state, step);
+        step.to_mut().has_run = true;
     }
     if step.state == StepState::Failed {
         return None;
     }
     // What the release has changed stays under watch until it ends.
     let is_watched = step.state == StepState::Ready && step.has_acted() && !step.spec.mode.is_job();
-    step.requests_fail = finding >= Some(Finding::Doubtful);
+    let requests_fail = finding >= Some(Finding::Doubtful);
+    if step.requests_fail != requests_fail {
+        step.to_mut().requests_fail = requests_fail;
+    }
     let own = (step.state == StepState::Applied || is_watched)
-        .then(|| verdict::judge(state, release, step, seen).0);
+        .then(|| verdict::judge_in(overview, step, seen).0);
     let verdict = match (own, finding) {
         (None, None) => return None,
         (Some(failed @ Verdict::Failed { .. }), _) => failed,
@@ -79,14 +86,19 @@ fn judge_step(
         (None | Some(Verdict::Works), Some(_)) => Verdict::Monitored,
         (Some(own), _) => own,
     };
-    match &verdict {
+    let is_ready = match &verdict {
         Verdict::Failed { error, task } => {
-            fail(step, error);
-            step.failed_task = *task;
+            let failed = step.to_mut();
+            fail(failed, error);
+            failed.failed_task = *task;
+            false
         }
-        Verdict::Works => step.state = StepState::Ready,
-        Verdict::Monitored if step.has_acted() => step.state = StepState::Ready,
-        Verdict::Monitored | Verdict::Converging | Verdict::Stalled => {}
+        Verdict::Works => true,
+        Verdict::Monitored => step.has_acted(),
+        Verdict::Converging | Verdict::Stalled => false,
+    };
+    if is_ready && step.state != StepState::Ready {
+        step.to_mut().state = StepState::Ready;
     }
     Some(verdict)
 }

@@ -1,7 +1,7 @@
 //! Describes releases for clients: what they change and how far they are, but not their specs.
 
 use crate::release::history::History;
-use crate::release::verdict::{Observed, Verdict};
+use crate::release::verdict::{Observed, Overview, Verdict};
 use crate::release::{members, start, step_tasks, verdict};
 use std::collections::{BTreeMap, BTreeSet};
 use weft_core::releases::{is_good, obstacle};
@@ -22,14 +22,15 @@ pub fn release(
     seen: &Observed,
 ) -> wire::ReleaseListing {
     let is_current = history.current().is_some_and(|current| current.id == release.id);
+    let overview = &Overview::of(state, release);
     let is_monitored = |step: &ReleaseStep| {
         step.state == StepState::Ready
             && step.has_acted()
-            && verdict::judge(state, release, step, seen).0 == Verdict::Monitored
+            && verdict::judge_in(overview, step, seen).0 == Verdict::Monitored
     };
     let steps = |steps: &Steps, is_live: bool| {
         let seen = (is_live && is_current).then_some(seen);
-        steps.iter().map(|it| step(state, release, it, seen)).collect()
+        steps.iter().map(|it| step(state, release, overview, it, seen)).collect()
     };
     let source = &release.source;
     let base = state.cluster().map(|cluster| weft_proto::window::release_listing(cluster));
@@ -101,6 +102,7 @@ fn waits_for(state: &State, release: &StackRelease) -> Option<String> {
 fn step(
     state: &State,
     release: &StackRelease,
+    overview: &Overview<'_>,
     step: &ReleaseStep,
     seen: Option<&Observed>,
 ) -> wire::StepListing {
@@ -125,7 +127,7 @@ fn step(
     }
     let Some(seen) = seen else { return listing };
     if step.state == StepState::Applied || step.state == StepState::Ready && step.has_acted() {
-        let (verdict, progress) = verdict::judge(state, release, step, seen);
+        let (verdict, progress) = verdict::judge_in(overview, step, seen);
         if verdict == Verdict::Works && !step.has_acted() {
             listing
                 .warnings

@@ -69,14 +69,22 @@ fn dependencies<'a>(
     release: &'a StackRelease,
     step: &'a ReleaseStep,
 ) -> Vec<(&'a ReleaseStep, bool)> {
-    let mut named: BTreeMap<&str, bool> =
-        step.after.iter().map(|it| (it.service.as_str(), it.required)).collect();
+    let steps = release.steps();
+    let mut named: BTreeMap<usize, bool> = BTreeMap::new();
+    for dependency in &step.after {
+        named.extend(steps.position(&dependency.service).map(|at| (at, dependency.required)));
+    }
     let mut found = Vec::new();
-    // Each step comes after its dependencies, so one pass finds them all.
-    for other in release.steps().iter().rev().filter(|it| it.goal == StepGoal::Deploy) {
-        let Some(&required) = named.get(other.spec.name.as_str()) else { continue };
+    // Each step comes after its dependencies, so all that name the last one have been seen.
+    while let Some((at, required)) = named.pop_last() {
+        let other = &steps[at];
+        if other.goal != StepGoal::Deploy {
+            continue;
+        }
         for next in &other.after {
-            *named.entry(next.service.as_str()).or_default() |= required && next.required;
+            if let Some(earlier) = steps.position(&next.service).filter(|it| *it < at) {
+                *named.entry(earlier).or_default() |= required && next.required;
+            }
         }
         found.push((other, required));
     }

@@ -27,32 +27,33 @@ pub(super) fn is_healthy_early(state: &State, dependency: &ReleaseStep, now: Tim
     })
 }
 
-/// Returns a member of the step's quorum that the release has updated, and that is not back yet. A
-/// service that is down has nothing to lose by going ahead.
-pub(super) fn absent_peer<'a>(
+/// Checks whether a step stops what may be a member of a quorum. A service that is down has nothing to
+/// lose by going ahead.
+pub(super) fn stops_member(state: &State, step: &ReleaseStep) -> bool {
+    step.goal == StepGoal::Deploy
+        && quorum::may_have_peers(&step.spec)
+        && state.service(step.id).is_some_and(|it| !step.spec.task.keeps_tasks_of(&it.spec.task))
+        && running(state, step).next().is_some()
+}
+
+/// Checks whether the release has updated what may be a member of a quorum, and that is not back yet.
+pub(super) fn is_absent_member(
     state: &State,
-    release: &'a StackRelease,
-    step: &ReleaseStep,
+    release: &StackRelease,
+    member: &ReleaseStep,
     now: Timestamp,
-) -> Option<&'a ReleaseStep> {
-    let service = state.service(step.id)?;
-    if step.goal != StepGoal::Deploy || step.spec.task.keeps_tasks_of(&service.spec.task) {
-        return None;
-    }
-    running(state, step).next()?;
-    let is_absent = |peer: &ReleaseStep| match peer.state {
+) -> bool {
+    let is_absent = || match member.state {
         StepState::Applied => true,
         // The others may have to go back too before it can work.
         StepState::Failed => !release.goes_back(),
-        StepState::Ready => {
-            running(state, peer).any(|task| now < task.status.at.after(REJOIN.min(peer.monitor)))
-        }
+        StepState::Ready => running(state, member)
+            .any(|task| now < task.status.at.after(REJOIN.min(member.monitor))),
         StepState::Pending | StepState::Skipped => false,
     };
     // A new member may need the others to be told of it.
-    let mut updated =
-        release.steps().iter().filter(|it| it.has_acted() && it.action != StepAction::Create);
-    updated.find(|it| quorum::are_peers(&step.spec, &it.spec) && is_absent(it))
+    let is_updated = member.has_acted() && member.action != StepAction::Create;
+    is_updated && quorum::may_have_peers(&member.spec) && is_absent()
 }
 
 /// Checks whether the release restarts a dependency, which its clients must not be blamed for.
@@ -61,21 +62,24 @@ pub(super) fn is_restarted(state: &State, dependency: &ReleaseStep) -> bool {
 }
 
 /// Checks whether a step comes first although the file does not say so: it restarts a service with
-/// data, which depends on nothing, and needs no port or route that the `client` may free.
-pub(super) fn is_database_of(state: &State, step: &ReleaseStep, client: &ReleaseStep) -> bool {
-    let has_data = |it: &ReleaseStep| {
-        state
-            .service(it.id)
-            .is_some_and(|it| orchestrator::exclusive_data_of_service(state, it).is_some())
-    };
+/// data, which depends on nothing, and needs no port or route that a client may free.
+pub(super) fn is_database(state: &State, step: &ReleaseStep) -> bool {
     let keeps_claims = |old: &ServiceSpec| {
         (&old.ports, &old.task.host_ports, &old.labels)
             == (&step.spec.ports, &step.spec.task.host_ports, &step.spec.labels)
     };
     step.after.is_empty()
-        && client.replaces_tasks()
         && is_restarted(state, step)
         && step.before.as_ref().is_some_and(keeps_claims)
-        && has_data(step)
-        && !has_data(client)
+        && has_data(state, step)
+}
+
+/// Checks whether a step comes after all [databases](is_database).
+pub(super) fn may_be_client(state: &State, step: &ReleaseStep) -> bool {
+    step.replaces_tasks() && !has_data(state, step)
+}
+
+fn has_data(state: &State, step: &ReleaseStep) -> bool {
+    let service = state.service(step.id);
+    service.is_some_and(|it| orchestrator::exclusive_data_of_service(state, it).is_some())
 }

@@ -3,15 +3,13 @@
 //! Its successor may need its published ports and routes. The successor is then *staged*: it runs
 //! without them, and gets them in the transaction that removes the old service.
 
-use crate::error::ApiError;
-use crate::release::round::{Round, author_scope, skipped};
-use crate::release::step::Writer;
-use crate::release::verdict::{Observed, Verdict};
+use crate::release::round::{Round, Taken, skipped};
+use crate::release::successors::Successors;
+use crate::release::verdict::{Observed, Overview, Verdict};
 use crate::release::{members, start, verdict};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use weft_core::store::State;
-use weft_core::transaction::Decision;
-use weft_proto::command::Change;
 use weft_proto::object::{Direction, ReleaseStep, StackRelease, StepAction, StepGoal, StepState};
 use weft_proto::spec::{Resources, ServiceSpec};
 use weft_proto::task_state::TaskState;
@@ -22,77 +20,95 @@ const ROOM_WAIT: Duration = Duration::from_secs(3);
 
 impl Round<'_> {
     /// Takes a refused step without the ports and routes that a service which is to be removed has.
-    pub(super) fn stage(&self, step: &ReleaseStep) -> Option<Decision<ReleaseStep>> {
-        let mut taken = self.take(&staged(self.state, &self.release, step)?).ok()?;
-        taken.outcome.spec.ports.clone_from(&step.spec.ports);
-        taken.outcome.spec.labels.clone_from(&step.spec.labels);
-        taken.outcome.staged = taken.outcome.state == StepState::Applied;
+    pub(super) fn stage(&self, step: &ReleaseStep) -> Option<Taken> {
+        if self.removals.is_empty() {
+            return None;
+        }
+        let mut taken = self.take(&staged(&self.scratch, &self.release, step)?).ok()?;
+        taken.step.spec.ports.clone_from(&step.spec.ports);
+        taken.step.spec.labels.clone_from(&step.spec.labels);
+        taken.step.staged = taken.step.state == StepState::Applied;
         Some(taken)
     }
 
-    /// Removes the next service once the others work, and gives a staged one what that frees.
-    pub(super) fn prune(&mut self, others_wait: bool) -> Option<Vec<Change>> {
-        let (state, release) = (self.state, &self.release);
-        let next = next(state, release);
-        if let Some(failed) = obstacle(release) {
-            let at = next?;
-            let kept = skipped(&release.steps()[at], &failed.spec.name);
-            self.release.steps_mut().set(at, kept);
-            return None;
+    /// Removes services once the others work, and gives the staged ones what that frees.
+    pub(super) fn prune(&mut self, others_wait: bool) {
+        if let Some(failed) = obstacle(&self.release).map(|it| it.spec.name.clone()) {
+            while !self.batch.is_full()
+                && let Some(at) = self.removals.pop_first()
+            {
+                let kept = skipped(&self.release.steps()[at], &failed);
+                self.write(at, kept, Vec::new());
+            }
+            return;
         }
-        let is_due = next.is_none_or(|at| {
-            has_begun(release)
-                || is_in_the_way(state, release, &release.steps()[at].spec, self.seen.now)
-                || !others_wait && others_work(state, release, self.seen)
-        });
-        if !is_due {
-            return None;
+        let has_staged = self.release.steps().iter().any(|step| step.staged);
+        let mut all_work = !others_wait && others_work(self.state, &self.release, self.seen);
+        while !self.batch.is_full() && self.is_due(all_work) {
+            let count = self.removals.len();
+            if let Some(at) = self.removals.first().copied() {
+                match self.take(&self.release.steps()[at]) {
+                    Ok(taken) if self.batch.precedes(&taken.changes) => return,
+                    Ok(taken) => self.record(at, taken),
+                    Err(error) => return self.refuse(at, &error),
+                }
+                if self.release.steps()[at].state != StepState::Pending {
+                    self.removals.remove(&at);
+                }
+            }
+            // This joins the removal even in a full batch, so that no route is left without a service.
+            if has_staged && self.hand_over() {
+                all_work = false;
+            } else if self.removals.len() == count {
+                return;
+            }
         }
-        let mut changes = Vec::new();
-        if let Some(at) = next {
-            changes = self.record(at, self.take(&release.steps()[at]))?;
-        }
-        changes.extend(self.hand_over(&changes).unwrap_or_default());
-        Some(changes).filter(|changes| !changes.is_empty())
     }
 
-    /// Gives a staged service its ports and routes, if they are free after the `removal`.
-    fn hand_over(&mut self, removal: &[Change]) -> Option<Vec<Change>> {
-        let (state, release) = (self.state, &self.release);
-        let complete = |step: &ReleaseStep| -> Result<_, ApiError> {
-            let writer = Writer {
-                scope: &author_scope(state, release)?,
-                now: self.seen.now,
-                new_id: self.new_id,
-            };
-            let after =
-                if removal.is_empty() { state.clone() } else { writer.apply(state, removal)? };
-            let mut taken = writer.take(&after, release, step)?;
-            writer.apply(&after, &taken.changes)?;
-            (taken.outcome.action, taken.outcome.staged) = (step.action, false);
-            Ok(taken)
-        };
-        let may_be_freed_later = next(state, release).is_some();
-        let staged = release.steps().iter().enumerate().filter(|(_, step)| step.staged);
-        let (at, taken) = staged
-            .map(|(at, step)| (at, complete(step)))
-            .find(|(_, taken)| taken.is_ok() || !may_be_freed_later)?;
-        self.record(at, taken)
+    /// Checks whether the next removal is due, or else a staged service that has waited for the last one.
+    fn is_due(&self, all_work: bool) -> bool {
+        let (state, release) = (&self.scratch, &self.release);
+        let Some(&at) = self.removals.first() else { return has_begun(release) };
+        all_work
+            || has_begun(release)
+            || is_in_the_way(state, release, &release.steps()[at].spec, self.seen.now)
+    }
+
+    /// Gives a staged service its ports and routes, if they are free. Returns whether one has got them.
+    fn hand_over(&mut self) -> bool {
+        let may_be_freed_later = !self.removals.is_empty();
+        let staged = self.release.steps().iter().enumerate().filter(|(_, step)| step.staged);
+        let found = staged
+            .map(|(at, step)| (at, step.action, self.take_at_once(step)))
+            .find(|(_, _, taken)| taken.is_ok() || !may_be_freed_later);
+        match found {
+            Some((at, action, Ok(mut taken))) => {
+                (taken.step.action, taken.step.staged) = (action, false);
+                self.record(at, taken);
+                true
+            }
+            Some((at, _, Err(error))) => {
+                self.refuse(at, &error);
+                false
+            }
+            None => false,
+        }
     }
 }
 
-/// Checks whether a step is a removal that waits for the others. A service whose data another one
+/// Returns the positions of the removals that wait for the other steps. A service whose data another one
 /// takes over cannot wait, and an automatic rollback removes what has failed.
-pub(super) fn is_deferred(state: &State, release: &StackRelease, step: &ReleaseStep) -> bool {
-    step.goal == StepGoal::Remove
-        && step.state == StepState::Pending
-        && release.direction() != Direction::UndoAfterFailure
-        && !release.services.iter().any(|it| start::succeeds(state, release, it, &step.spec))
-}
-
-/// Returns the position of the next such removal.
-pub(super) fn next(state: &State, release: &StackRelease) -> Option<usize> {
-    release.steps().iter().position(|step| is_deferred(state, release, step))
+pub(super) fn deferred(state: &State, release: &StackRelease) -> BTreeSet<usize> {
+    let steps = release.steps();
+    let is_pending_removal =
+        |at: &usize| steps[*at].goal == StepGoal::Remove && steps[*at].state == StepState::Pending;
+    let mut removals: BTreeSet<usize> = (0..steps.len()).filter(is_pending_removal).collect();
+    if removals.is_empty() || release.direction() == Direction::UndoAfterFailure {
+        return BTreeSet::new();
+    }
+    let successors = Successors::among(state, &release.stack, steps);
+    removals.retain(|at| successors.of(&steps[*at].spec).is_none());
+    removals
 }
 
 /// Returns the step whose failure keeps the old services.
@@ -115,8 +131,9 @@ pub(super) fn has_begun(release: &StackRelease) -> bool {
 fn others_work(state: &State, release: &StackRelease, seen: &Observed) -> bool {
     let mut changed =
         release.steps().iter().filter(|it| it.goal == StepGoal::Deploy && it.has_acted());
+    let overview = &Overview::of(state, release);
     changed.all(|step| {
-        !step.requests_fail && verdict::judge(state, release, step, seen).0 == Verdict::Works
+        !step.requests_fail && verdict::judge_in(overview, step, seen).0 == Verdict::Works
     })
 }
 
@@ -144,8 +161,7 @@ fn staged(state: &State, release: &StackRelease, step: &ReleaseStep) -> Option<R
     let old = members::named(state, &release.stack, &step.spec.name);
     let may_wait = step.goal == StepGoal::Deploy
         && !step.spec.mode.is_job()
-        && old.is_none_or(|old| !start::takes_requests(state, old))
-        && next(state, release).is_some();
+        && old.is_none_or(|old| !start::takes_requests(state, old));
     may_wait.then(|| ReleaseStep {
         spec: members::without_claims(&step.spec),
         staged: true,

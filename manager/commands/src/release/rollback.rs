@@ -2,6 +2,7 @@
 
 use crate::release::error::ReleaseError;
 use crate::release::history::History;
+use crate::release::successors::Successors;
 use crate::release::{members, replaced_secrets, start, step_tasks, versions};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -40,7 +41,8 @@ pub fn destination(
     let releases = history.releases.iter().filter(|it| !is_named || it.number == number);
     let releases =
         releases.map(|it| Arc::new(versions::for_rollback(state, history, it, is_named)));
-    let reachable = History { stack: history.stack.clone(), releases: releases.collect() };
+    let reachable =
+        History { stack: history.stack.clone(), releases: releases.collect(), ..*history };
     let Ok(target) = target(&reachable, number).map(|it| StackRelease::clone(it)) else {
         let stack = history.stack.clone();
         return Err(ReleaseError::OnlySecretsDiffer { stack, number: with_other_secrets });
@@ -207,7 +209,8 @@ pub(super) fn may_change_data(state: &State, release: &StackRelease, step: &Rele
         && (step.runs_once()
             || step.before.as_ref().is_some_and(|old| has_other_image(old, &step.spec))
                 && has_data()
-            || predecessors.any(|old| has_other_image(&old.spec, &step.spec)))
+            || !step.spec.task.mounts.is_empty()
+                && predecessors.any(|old| has_other_image(&old.spec, &step.spec)))
 }
 
 /// Returns the steps that undo a failed release, or why that is left to a person.
@@ -237,7 +240,8 @@ pub(super) fn undo(state: &State, release: &StackRelease) -> Result<Steps, Strin
             }
         }
     }
-    let retired = added.iter().map(|it| start::retired(state, release, &steps, it));
+    let successors = Successors::among(state, &release.stack, &steps);
+    let retired = added.iter().map(|it| start::retired(state, &successors, it));
     Ok(retired.chain(steps.iter().cloned()).collect())
 }
 

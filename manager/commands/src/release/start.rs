@@ -1,18 +1,16 @@
 //! Completes a release when its turn comes, with the stack as it is then.
 
+use crate::release::successors::Successors;
 use crate::release::{members, step_tasks, versions};
 use prost::Message;
 use weft_core::orchestrator;
-use weft_core::store::State;
-use weft_deploy::plan::takes_over;
+use weft_core::store::{State, max_release_bytes};
 use weft_proto::object::{
     ReleaseState, ReleaseStep, Role, Service, StackRelease, StepGoal, StepState, Steps,
 };
 use weft_proto::spec::RestartCondition;
 use weft_proto::wire;
 
-/// Maximum size of a release. It shares a log entry of 1 MiB with a service, which has two specs.
-const MAX_BYTES: usize = 700 << 10;
 /// Maximum length of a step's error, in bytes.
 pub(super) const MAX_ERROR: usize = 512;
 
@@ -20,8 +18,9 @@ pub(super) const MAX_ERROR: usize = 512;
 pub(super) fn started(state: &State, waiting: &StackRelease) -> StackRelease {
     let services = members::of_stack(state, &waiting.stack);
     let others = services.iter().filter(|service| waiting.step(&service.spec.name).is_none());
+    let successors = Successors::among(state, &waiting.stack, &waiting.services);
     // These come first, because the others may need their ports, routes and data.
-    let mut steps = Vec::from_iter(others.map(|service| unlisted(state, waiting, service)));
+    let mut steps = Vec::from_iter(others.map(|it| unlisted(state, waiting, &successors, it)));
     steps.extend(waiting.services.iter().cloned());
     let history = state.releases_of(waiting.stack.as_str());
     let last = history.iter().rfind(|earlier| earlier.started);
@@ -91,12 +90,17 @@ pub(super) fn takes_requests(state: &State, service: &Service) -> bool {
 }
 
 /// Returns the step for a service that the release does not name.
-fn unlisted(state: &State, release: &StackRelease, service: &Service) -> ReleaseStep {
+fn unlisted(
+    state: &State,
+    release: &StackRelease,
+    successors: &Successors<'_>,
+    service: &Service,
+) -> ReleaseStep {
     let step = |goal| ReleaseStep::new(goal, service.id, service.spec.clone());
     if release.goes_back() {
-        return retired(state, release, &release.services, service);
+        return retired(state, successors, service);
     }
-    match successor(state, release, &release.services, service) {
+    match successors.of(&service.spec) {
         _ if release.unselected.contains(&service.spec.name) => step(StepGoal::Leave),
         _ if release.prune => step(StepGoal::Remove),
         // It serves until its successor's turn.
@@ -109,44 +113,26 @@ fn unlisted(state: &State, release: &StackRelease, service: &Service) -> Release
 /// only stopped, since a new service would not get its anonymous volumes back.
 pub(super) fn retired(
     state: &State,
-    release: &StackRelease,
-    steps: &Steps,
+    successors: &Successors<'_>,
     service: &Service,
 ) -> ReleaseStep {
     let has_data = !service.spec.mode.is_job()
         && orchestrator::exclusive_data_of_service(state, service).is_some()
-        && successor(state, release, steps, service).is_none();
+        && successors.of(&service.spec).is_none();
     let goal = if has_data { StepGoal::Stop } else { StepGoal::Remove };
     ReleaseStep::new(goal, service.id, service.spec.clone())
 }
 
-/// Returns the first of the steps that starts writing to the data of a service.
-fn successor<'a>(
-    state: &State,
-    release: &StackRelease,
-    steps: &'a Steps,
-    service: &Service,
-) -> Option<&'a ReleaseStep> {
-    steps.iter().find(|step| succeeds(state, release, step, &service.spec))
-}
-
-/// Checks whether a step starts writing to the data of another spec.
-pub(super) fn succeeds(
-    state: &State,
-    release: &StackRelease,
-    step: &ReleaseStep,
-    writer: &weft_proto::spec::ServiceSpec,
-) -> bool {
-    let old = members::named(state, &release.stack, &step.spec.name).filter(|old| !old.stopped);
-    step.goal == StepGoal::Deploy
-        && takes_over(old.map(|old| &old.spec), &step.spec, writer).is_some()
-}
-
 /// Checks whether a release that has just started can be stored, whatever becomes of it.
-pub(super) fn fits(release: &StackRelease) -> bool {
+pub(super) fn fits(state: &State, release: &StackRelease) -> bool {
+    final_size(release) <= max_release_bytes(state)
+}
+
+/// Returns the size to which a release that has just started may grow, in bytes.
+pub(super) fn final_size(release: &StackRelease) -> usize {
     let undo = release
         .services
         .iter()
         .map(|step| step.before.as_ref().unwrap_or(&step.spec).encoded_len() + 2 * MAX_ERROR);
-    wire::StackRelease::from(release).encoded_len() + undo.sum::<usize>() <= MAX_BYTES
+    wire::StackRelease::from(release).encoded_len() + undo.sum::<usize>()
 }

@@ -178,8 +178,12 @@ impl WayBack<'_> {
     /// does not use it now, those of the whole stack count.
     fn changes(&self, id: SecretOrConfigId, is_held: bool) -> Vec<(u64, Cause)> {
         let newest = |steps: &Steps, spec: fn(&ReleaseStep) -> Option<&ServiceSpec>| {
-            let steps = steps.iter().filter(|step| !is_held || step.spec.name == *self.service);
-            steps.filter_map(|step| version_of(&spec(step)?.task, id)).max()
+            let version = |step: &ReleaseStep| version_of(&spec(step)?.task, id);
+            if is_held {
+                steps.named(self.service).and_then(version)
+            } else {
+                steps.iter().filter_map(version).max()
+            }
         };
         let mut changes = Vec::new();
         for release in self.history.releases.iter().filter(|it| it.number > self.target) {

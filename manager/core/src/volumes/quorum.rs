@@ -48,10 +48,13 @@ fn are_separate(one: &Mount, other: &Mount) -> bool {
     differ && one.target == other.target && !one.read_only && !other.read_only
 }
 
+/// Checks whether a service [is a peer](are_peers) of any conceivable other one.
+pub fn may_have_peers(spec: &ServiceSpec) -> bool {
+    declared(spec).is_some() || !spec.task.mounts.is_empty()
+}
+
 /// Lists the other members of a service's system.
 pub fn peers(state: &State, id: ServiceId) -> Vec<ServiceId> {
-    let may_have_peers =
-        |spec: &ServiceSpec| declared(spec).is_some() || !spec.task.mounts.is_empty();
     let Some(own) = state.service(id).filter(|it| may_have_peers(&it.spec)) else {
         return Vec::new();
     };

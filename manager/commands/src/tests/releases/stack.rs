@@ -158,7 +158,7 @@ impl World {
 
     pub(crate) fn command(&mut self, action: Action, number: u64) -> Result<u64, ApiError> {
         let history = History::of(&self.view(), &fixture::name("shop"), self.now());
-        self.commit(commands::apply(&history, number, action, "root"))
+        self.commit(commands::apply(&self.view(), &history, number, action, "root"))
     }
 
     pub(crate) fn history(&self) -> Vec<wire::ReleaseListing> {
