@@ -1,6 +1,6 @@
 //! Decides whether the turn of a pending step has come, without visiting all the others. Pure.
 
-use crate::release::{judging, new_volumes, pacing, successors};
+use crate::release::{judging, new_volumes, pacing, step_tasks, successors};
 use std::collections::{BTreeMap, BTreeSet};
 use weft_core::store::State;
 use weft_core::volumes::quorum;
@@ -92,7 +92,7 @@ impl Relations {
                 if dependency.required && is_missing(state, other, dependency) {
                     return Turn::Skip(other.spec.name.clone());
                 }
-                if self.comes_first(state, release, other, dependency) {
+                if self.waits_for(state, release, step, other, dependency) {
                     turn = Turn::Later;
                 }
             }
@@ -149,16 +149,18 @@ impl Relations {
     }
 
     /// Checks whether a step waits for one that it depends on.
-    fn comes_first(
+    fn waits_for(
         &self,
         state: &State,
         release: &StackRelease,
+        step: &ReleaseStep,
         other: &ReleaseStep,
         dependency: Dependency,
     ) -> bool {
         // A rollback does not wait for a sick service that it has not touched.
         let waits = dependency.waits && (other.has_acted() || !release.goes_back())
-            || pacing::is_restarted(state, other);
+            || pacing::is_restarted(state, other)
+            || other.has_acted() && step_tasks::logs_to(step, other);
         other.state == StepState::Pending || waits && self.is_under_way(state, other)
     }
 
