@@ -38,7 +38,7 @@ impl<'a> ConflictIndex<'a> {
             return;
         }
         let cluster = route.service_cluster.as_deref();
-        self.hosts.extend(texts(route));
+        self.hosts.extend(claimed_hosts(route));
         for rule in Rule::of(route) {
             let host = (cluster, rule.host.clone());
             if is_passthrough(route) {
@@ -54,7 +54,7 @@ impl<'a> ConflictIndex<'a> {
 
     /// Returns the conflict between `route` and an indexed route, if any.
     pub(crate) fn clash<'b>(&self, route: &'b Route) -> Option<Clash<'a, 'b>> {
-        if route.refuses() || !texts(route).any(|text| self.hosts.contains(text)) {
+        if route.refuses() || !claimed_hosts(route).any(|text| self.hosts.contains(text)) {
             return None;
         }
         let cluster = route.service_cluster.as_deref();
@@ -77,7 +77,9 @@ fn priority(route: &Route) -> Option<i64> {
     route.matches.rank.map(|rank| rank.priority)
 }
 
-fn texts(route: &Route) -> impl Iterator<Item = &str> {
+/// Returns the host patterns of a route, and an empty one if it is for any host. Two routes can only
+/// conflict if they have one in common.
+pub fn claimed_hosts(route: &Route) -> impl Iterator<Item = &str> {
     let hosts = &route.matches.hosts;
     let any = hosts.is_empty().then_some("");
     hosts.iter().map(|host| host.text()).chain(any)

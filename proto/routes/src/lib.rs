@@ -47,6 +47,7 @@ pub use acme::{
     key_secret_name,
 };
 pub use condition::Condition;
+pub use conflict_index::claimed_hosts;
 pub use conflicts::{Conflict, conflict};
 pub use context::{Context, EntryPoint, EntryPointError, Owner, PLACEHOLDER_PORT};
 pub use explain::{Explanation, Reason, Target, explain};

@@ -195,7 +195,7 @@ fn conflict(
     id: ServiceId,
     routes: &[Route],
 ) -> Option<(Conflict, String)> {
-    let others = state.routed_services().filter(|(other, _)| other.id != id);
+    let others = state.routed_services_at(routes).into_iter().filter(|(other, _)| other.id != id);
     let others = others.map(|(other, routes)| (&**other, routes.read().routes.as_slice()));
     conflict_among(scope, routes, others)
 }

@@ -21,27 +21,25 @@ pub fn check(before: &State, after: &State, scope: &Scope, new: &Service) -> Res
     let Some(routes) = after.expected_routes_of(&new.spec) else { return Ok(()) };
     let old = before.service(new.id).and_then(|old| before.expected_routes_of(&old.spec));
     // A service that is stopped or withholds its ports is still served elsewhere, as in a migration.
-    if !new.takes_its_ports()
-        || old.as_ref().is_some_and(|old| old.labels() == routes.labels())
-        || has_proxy(after, new)
-    {
+    if !new.takes_its_ports() || old.as_ref().is_some_and(|old| old.labels() == routes.labels()) {
         return Ok(());
     }
     // A message may quote a borrowed middleware.
     let shown = |it: ServiceRoutes| if scope.only().is_some() { it.without_secrets() } else { it };
     let old = old.map(shown);
     let routes = shown(routes);
+    let mut texts = Vec::new();
     if routes.read().routes.iter().any(Route::refuses) {
-        let mut texts = new_mistakes(old.as_ref(), &routes);
+        texts = new_mistakes(old.as_ref(), &routes);
         texts.extend(misspelled_middlewares(after, scope, old.as_ref(), &routes));
-        if !texts.is_empty() {
-            return Err(RouteError::NotServed(listed(texts)).into());
-        }
     }
-    match taken_route(after, scope, new, old.as_ref(), &routes) {
-        Some(text) => Err(RouteError::Taken(text).into()),
-        None => Ok(()),
-    }
+    let refusal = if texts.is_empty() {
+        taken_route(after, scope, new, old.as_ref(), &routes).map(RouteError::Taken)
+    } else {
+        Some(RouteError::NotServed(listed(texts)))
+    };
+    // Last, since it goes through all services.
+    refusal.filter(|_| !has_proxy(after, new)).map_or(Ok(()), |refusal| Err(refusal.into()))
 }
 
 /// Describes a new route that a service outside of its stack has too. Within a stack, Traefik's users
@@ -60,7 +58,8 @@ fn taken_route(
     added.first()?;
     let stack = stack_of(&service.spec.labels);
     let others: Vec<_> = state
-        .routed_services()
+        .routed_services_at(&added)
+        .into_iter()
         .filter(|(other, _)| other.id != service.id)
         .filter(|(other, _)| stack.is_none() || stack_of(&other.spec.labels) != stack)
         .map(|(other, routes)| (&**other, claims(routes)))

@@ -12,21 +12,54 @@ use weft_routes::shared::name_in_stack;
 /// Maximum number of warnings about one service.
 const MAX_LISTED: usize = 5;
 
-/// Maps the lowercase DNS names on a network to services. A service's own name resolves to it
-/// alone, an alias to all services that have it.
+/// Number of characters at the start of a host name that stay if it has to be shortened.
+const STEM: usize = 32;
+
+/// Maps lowercase DNS names to services.
 type Names = BTreeMap<String, BTreeSet<ServiceId>>;
 
-/// Returns warnings about conflicts between the names of `service` and of others on its networks.
-pub(crate) fn warnings(state: &State, scope: &Scope, service: &Service) -> Vec<String> {
-    let mut warnings = Vec::new();
-    let mut seen: Vec<(NetworkId, Names)> = Vec::new();
-    for network in &service.spec.task.networks {
-        let names = names_on(state, network.id);
-        warnings.extend(on_network(state, scope, service, network.id, &names));
-        for (name, holders) in &names {
-            let earlier = seen.iter().find_map(|(on, names)| Some((on, names.get(name)?)));
-            if let Some((first, others)) = earlier.filter(|(_, others)| *others != holders) {
-                let (first, second) = (named(state, *first), named(state, network.id));
+/// The names of the services on one network.
+#[derive(Default)]
+struct NetworkNames {
+    /// What they resolve to: a service's own name to it alone, an alias to all services that have it.
+    resolved: Names,
+    aliases: Names,
+    /// By the [`stem`] of their names.
+    by_name: Names,
+    /// By the [`stem`] of the host names of their tasks.
+    by_host_name: Names,
+}
+
+/// Finds the conflicts of any number of services, and lists the names on each network only once.
+pub(crate) struct DnsConflicts<'a> {
+    state: &'a State,
+    networks: BTreeMap<NetworkId, NetworkNames>,
+    /// For a list of networks: the names on the last one that mean something else on an earlier one.
+    ambiguous: BTreeMap<Vec<NetworkId>, Vec<(String, NetworkId)>>,
+}
+
+impl<'a> DnsConflicts<'a> {
+    pub(crate) fn of(state: &'a State) -> Self {
+        DnsConflicts { state, networks: BTreeMap::new(), ambiguous: BTreeMap::new() }
+    }
+
+    /// Returns warnings about conflicts between the names of `service` and of others on its networks.
+    pub(crate) fn warnings(&mut self, scope: &Scope, service: &Service) -> Vec<String> {
+        let state = self.state;
+        let mut warnings = Vec::new();
+        let mut seen = Vec::new();
+        for network in service.spec.task.networks.iter().map(|network| network.id) {
+            self.networks.entry(network).or_insert_with(|| names_on(state, network));
+            let networks = &self.networks;
+            warnings.extend(on_network(state, scope, service, network, &networks[&network]));
+            seen.push(network);
+            let ambiguous = self
+                .ambiguous
+                .entry(seen.clone())
+                .or_insert_with(|| ambiguous_names(networks, &seen));
+            for (name, earlier) in ambiguous.iter() {
+                let [others, holders] = [*earlier, network].map(|on| &networks[&on].resolved[name]);
+                let (first, second) = (named(state, *earlier), named(state, network));
                 warnings.push(format!(
                     "{name} is a name on networks {first} and {second}: tasks of {} reach {} by \
                      it, and {} by {name}.{second}",
@@ -36,14 +69,30 @@ pub(crate) fn warnings(state: &State, scope: &Scope, service: &Service) -> Vec<S
                 ));
             }
         }
-        seen.push((network.id, names));
+        let more = warnings.len().saturating_sub(MAX_LISTED);
+        warnings.truncate(MAX_LISTED);
+        if more > 0 {
+            warnings.push(format!("{more} more names are taken"));
+        }
+        warnings
     }
-    let more = warnings.len().saturating_sub(MAX_LISTED);
-    warnings.truncate(MAX_LISTED);
-    if more > 0 {
-        warnings.push(format!("{more} more names are taken"));
+}
+
+/// Lists the names on the last of some networks that lead elsewhere on the first one that has them, each
+/// with that network.
+fn ambiguous_names(
+    names: &BTreeMap<NetworkId, NetworkNames>,
+    networks: &[NetworkId],
+) -> Vec<(String, NetworkId)> {
+    let Some((last, earlier)) = networks.split_last() else { return Vec::new() };
+    let mut found = Vec::new();
+    for (name, holders) in &names[last].resolved {
+        let first = earlier.iter().find_map(|on| Some((*on, names[on].resolved.get(name)?)));
+        if let Some((on, _)) = first.filter(|(_, others)| *others != holders) {
+            found.push((name.clone(), on));
+        }
     }
-    warnings
+    found
 }
 
 /// Checks whether the last update of a service may have changed its names, so that warnings are not
@@ -59,15 +108,12 @@ fn on_network(
     scope: &Scope,
     service: &Service,
     network: NetworkId,
-    names: &Names,
+    names: &NetworkNames,
 ) -> Vec<String> {
     let on = named(state, network);
     let own = service.spec.name.as_str();
-    let others = state.services_of_network(network).filter(|other| other.id != service.id);
-    let shadowed: BTreeSet<_> = others
-        .filter(|other| aliases(other, network).any(|alias| alias == folded(own)))
-        .map(|other| other.id)
-        .collect();
+    let mut shadowed = names.aliases.get(&folded(own)).cloned().unwrap_or_default();
+    shadowed.remove(&service.id);
     let mut warnings = Vec::new();
     if !shadowed.is_empty() {
         let whose = service_names(state, scope, &shadowed);
@@ -75,13 +121,18 @@ fn on_network(
             "{own} is an alias of {whose} on network {on}: it leads to this service now"
         ));
     }
-    for other in state.services_of_network(network).filter(|it| scope.has(&it.spec.labels)) {
+    let hidden = host_stem(service).and_then(|stem| names.by_name.get(&stem));
+    let hiding = stem(own).and_then(|stem| names.by_host_name.get(&stem));
+    let similar: BTreeSet<&ServiceId> = hidden.into_iter().chain(hiding).flatten().collect();
+    let similar = similar.into_iter().filter_map(|id| state.service(*id));
+    for other in similar.filter(|it| scope.has(&it.spec.labels)) {
         warnings.extend(
             hidden_by_host_name(service, other).or_else(|| hidden_by_host_name(other, service)),
         );
     }
     for alias in aliases(service, network) {
         let others: BTreeSet<_> = names
+            .resolved
             .get(&alias)
             .into_iter()
             .flatten()
@@ -95,7 +146,7 @@ fn on_network(
             continue;
         }
         let whose = service_names(state, scope, &others);
-        warnings.push(if names.get(&alias).is_some_and(|all| all.contains(&service.id)) {
+        warnings.push(if names.resolved.get(&alias).is_some_and(|all| all.contains(&service.id)) {
             format!(
                 "alias {alias} belongs to {whose} on network {on} as well: it leads to all of them; \
                  {own} leads to this service alone"
@@ -124,19 +175,35 @@ format!("{name} is also the host name of task {}, which reaches itself by it: gi
 })
 }
 
-/// Returns the names of the services on a network.
-fn names_on(state: &State, network: NetworkId) -> Names {
-    let services = || state.services_of_network(network);
-    let mut names = Names::new();
-    for service in services() {
+/// Returns what the host names of all tasks of a service have in common: `db` for `db-1`.
+fn stem(name: &str) -> Option<String> {
+    Some(folded(name.rsplit_once('-')?.0).chars().take(STEM).collect())
+}
+
+fn host_stem(service: &Service) -> Option<String> {
+    let task =
+        Task { hostnames: service.hostnames(), ..Task::planned(service.id, &service.spec, 1) };
+    stem(&task.default_hostname())
+}
+
+fn names_on(state: &State, network: NetworkId) -> NetworkNames {
+    let mut names = NetworkNames::default();
+    let mut own_names = Names::new();
+    for service in state.services_of_network(network) {
+        let (id, name) = (service.id, service.spec.name.as_str());
+        own_names.insert(folded(name), BTreeSet::from([id]));
         for alias in aliases(service, network) {
-            names.entry(alias).or_default().insert(service.id);
+            names.aliases.entry(alias).or_default().insert(id);
+        }
+        if let Some(stem) = stem(name) {
+            names.by_name.entry(stem).or_default().insert(id);
+        }
+        if let Some(stem) = host_stem(service) {
+            names.by_host_name.entry(stem).or_default().insert(id);
         }
     }
-    names.extend(services().map(|service| {
-        let name = folded(service.spec.name.as_str());
-        (name, BTreeSet::from([service.id]))
-    }));
+    names.resolved.clone_from(&names.aliases);
+    names.resolved.extend(own_names);
     names
 }
 
@@ -202,7 +269,7 @@ mod tests {
         let objects = networks.map(Object::from).into_iter();
         let all = services.iter().cloned().map(Object::from);
         let state = fixture::state(objects.chain(all).collect());
-        warnings(&state, &Scope::Root, services.last().unwrap())
+        DnsConflicts::of(&state).warnings(&Scope::Root, services.last().unwrap())
     }
 
     #[test]
@@ -243,6 +310,19 @@ mod tests {
               service svc2 by db.net2"
             ]
         );
+    }
+
+    #[test]
+    fn a_name_that_is_the_host_name_of_a_task_is_reported_to_both_services() {
+        let (db, mut namesake) = (service(1, &[(1, &[])]), service(2, &[(1, &[])]));
+        namesake.spec.name = fixture::name("svc1-1");
+        for services in [[db.clone(), namesake.clone()], [namesake, db]] {
+            let [warning] = warned(&services).try_into().unwrap();
+            assert!(
+                warning.starts_with("svc1-1 is also the host name of task svc1.1"),
+                "{warning}"
+            );
+        }
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Says which new services Weft takes for members of one system, and which may be such. Pure.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use weft_core::volumes::quorum;
 use weft_proto::label::KnownLabel;
 use weft_proto::spec::ServiceSpec;
@@ -9,33 +9,46 @@ const LABEL: &str = KnownLabel::Quorum.key();
 
 /// Returns a hint for each group of `created` services that says nothing about its system.
 pub(super) fn hints(created: &[&ServiceSpec]) -> Vec<String> {
-    let undeclared = || created.iter().filter(|it| quorum::declared(it).is_none());
-    let group = |own: &ServiceSpec, related: fn(&ServiceSpec, &ServiceSpec) -> bool| {
-        let members = undeclared().filter(|other| other.name == own.name || related(own, other));
-        let names: Vec<&str> = members.map(|it| it.name.as_str()).collect();
-        (names.len() > 1).then(|| names.join(", "))
-    };
-    let hint = |own: &&ServiceSpec| match group(own, quorum::are_peers) {
-        Some(names) => Some(format!(
-            "{names} count as one system, since they have the same image and each its own volume: \
-             they prefer different nodes, and are updated one at a time. If they are several \
-             systems, name each with {LABEL} in deploy.labels"
-        )),
-        None => group(own, are_numbered_alike).map(|names| {
-            format!(
-                "{names} may share a node, and are updated together. If they replicate each other, \
-                 give them the same {LABEL} in deploy.labels"
-            )
-        }),
-    };
-    Vec::from_iter(undeclared().filter_map(hint).collect::<BTreeSet<_>>())
+    let undeclared = || created.iter().copied().filter(|it| quorum::declared(it).is_none());
+    let possible_peers = Vec::from_iter(undeclared().filter(|it| quorum::may_have_peers(it)));
+    let mut hints = BTreeSet::new();
+    let mut recognized = BTreeSet::new();
+    for own in &possible_peers {
+        let members =
+            possible_peers.iter().filter(|it| it.name == own.name || quorum::are_peers(own, it));
+        let names = Vec::from_iter(members.map(|it| it.name.as_str()));
+        if names.len() > 1 {
+            recognized.insert(&own.name);
+            hints.insert(format!(
+                "{} count as one system, since they have the same image and each its own volume: \
+                 they prefer different nodes, and are updated one at a time. If they are several \
+                 systems, name each with {LABEL} in deploy.labels",
+                names.join(", ")
+            ));
+        }
+    }
+    let mut numbered: BTreeMap<_, Vec<&ServiceSpec>> = BTreeMap::new();
+    for spec in undeclared() {
+        if let Some(series) = series(spec) {
+            numbered.entry(series).or_default().push(spec);
+        }
+    }
+    for group in numbered.values().filter(|group| group.len() > 1) {
+        if group.iter().any(|it| !it.mode.is_job() && !recognized.contains(&it.name)) {
+            hints.insert(format!(
+                "{} may share a node, and are updated together. If they replicate each other, \
+                 give them the same {LABEL} in deploy.labels",
+                Vec::from_iter(group.iter().map(|it| it.name.as_str())).join(", ")
+            ));
+        }
+    }
+    Vec::from_iter(hints)
 }
 
-/// Checks whether two services of one image have names like `master1` and `master2`.
-fn are_numbered_alike(one: &ServiceSpec, other: &ServiceSpec) -> bool {
-    let [own, others] =
-        [one, other].map(|it| it.name.as_str().trim_end_matches(|c: char| c.is_ascii_digit()));
-    own == others && quorum::run_one_image(one, other) && !one.mode.is_job()
+/// Returns what services of one image with names like `master1` and `master2` have in common.
+fn series(spec: &ServiceSpec) -> Option<(&str, &str)> {
+    let name = spec.name.as_str().trim_end_matches(|c: char| c.is_ascii_digit());
+    Some((name, spec.task.image.as_ref()?.reference.repository()))
 }
 
 #[cfg(test)]

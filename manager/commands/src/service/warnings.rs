@@ -1,6 +1,7 @@
 //! Collects the warnings about a service that was written.
 
 use crate::http_routes::dependents;
+use crate::service::dns_conflicts::DnsConflicts;
 use crate::service::{data_check, dns_conflicts, image_volumes, quorum_hints, update_order};
 use crate::volume::earlier_data;
 use crate::{http_routes, port_validation, service};
@@ -34,8 +35,9 @@ pub(crate) fn release_warnings(
     written: &[&Service],
 ) -> Vec<String> {
     let mut all = dependents::warnings(Some(before), Some(after), scope, None);
+    let mut dns = DnsConflicts::of(after);
     for service in written {
-        all.extend(warnings(after, scope, service));
+        all.extend(of_service(after, scope, &mut dns, service));
         all.extend(data_check::warnings(before, after, service));
     }
     all.extend(image_volumes::warnings_of_all(before, written));
@@ -47,9 +49,18 @@ pub(crate) fn release_warnings(
 
 /// Returns warnings about the last change of a service.
 pub fn warnings(state: &State, scope: &Scope, service: &Service) -> Vec<String> {
+    of_service(state, scope, &mut DnsConflicts::of(state), service)
+}
+
+fn of_service(
+    state: &State,
+    scope: &Scope,
+    dns: &mut DnsConflicts<'_>,
+    service: &Service,
+) -> Vec<String> {
     let mut warnings = Vec::new();
     if dns_conflicts::may_have_changed(service) {
-        warnings.extend(dns_conflicts::warnings(state, scope, service));
+        warnings.extend(dns.warnings(scope, service));
     }
     if http_routes::may_have_changed(service) {
         warnings.extend(http_routes::warnings(state, scope, service));

@@ -5,6 +5,7 @@
 //! until a user hands the volume over to the new stack.
 
 use crate::error::ApiError;
+use crate::lookup;
 use crate::volume::removed;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,7 +30,7 @@ pub(crate) fn check(
 ) -> Result<(), ApiError> {
     let name = &service.spec.name;
     // While it exists, the comparison of its specs decides.
-    if before.services().any(|old| old.spec.name == *name) {
+    if is_name_of_service(before, name.as_str()) {
         return Ok(());
     }
     let empty = new_empty_volumes(after, scope, service);
@@ -57,6 +58,10 @@ pub(crate) fn check(
         abbreviate_names(earlier.keys().copied())
     );
     Err(ApiError::OtherData { service: name.clone(), changes })
+}
+
+fn is_name_of_service(state: &State, name: &str) -> bool {
+    lookup::exact_service(state, name).is_some_and(|it| it.spec.name.as_str() == name)
 }
 
 /// Checks whether the stack of a service owns a volume that only services outside of it have used.
@@ -232,8 +237,7 @@ fn may_take_over(
     };
     let namesake = format!("{former}_{key}");
     // Nodes do not record jobs and global services as users.
-    (users.is_empty() || users.contains(namesake.as_str()))
-        && state.services().all(|other| other.spec.name.as_str() != namesake)
+    (users.is_empty() || users.contains(namesake.as_str())) && !is_name_of_service(state, &namesake)
 }
 
 /// Checks whether an earlier service with this name, or of a renamed stack, had the volume.

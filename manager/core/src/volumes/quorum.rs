@@ -27,7 +27,7 @@ pub fn are_peers(one: &ServiceSpec, other: &ServiceSpec) -> bool {
 }
 
 /// Checks whether two services run images of one repository.
-pub fn run_one_image(one: &ServiceSpec, other: &ServiceSpec) -> bool {
+fn run_one_image(one: &ServiceSpec, other: &ServiceSpec) -> bool {
     let images = one.task.image.as_ref().zip(other.task.image.as_ref());
     images.is_some_and(|(one, other)| one.reference.repository() == other.reference.repository())
 }
