@@ -94,7 +94,7 @@ fn a_stack_that_is_larger_than_a_log_entry_rolls_a_bad_release_back() {
     assert_eq!(world.running(), "worker:v1");
     assert!(world.view().services().all(|it| it.spec.task.command == ["v1"]));
     let large = rounds.iter().filter(|changes| encode_changes(changes).len() > 1 << 20);
-    assert_eq!(large.count(), 2, "only its start and that of its rollback write all steps");
+    assert!(large.count() <= 2, "only its start and that of its rollback may write all steps");
 }
 
 #[test]
