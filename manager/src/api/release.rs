@@ -129,6 +129,7 @@ pub(super) async fn update(
     let decide = |state: &State| {
         let history = History::of(state, &stack, api.now());
         let decision = commands::apply(
+            state,
             &history,
             request.number,
             request.action(),

@@ -22,15 +22,15 @@ pub fn release(
     seen: &Observed,
 ) -> wire::ReleaseListing {
     let is_current = history.current().is_some_and(|current| current.id == release.id);
-    let overview = Overview::of(state, release);
+    let overview = &Overview::of(state, release);
     let is_monitored = |step: &ReleaseStep| {
         step.state == StepState::Ready
             && step.has_acted()
-            && verdict::judge_in(&overview, step, seen).0 == Verdict::Monitored
+            && verdict::judge_in(overview, step, seen).0 == Verdict::Monitored
     };
     let steps = |steps: &Steps, is_live: bool| {
         let seen = (is_live && is_current).then_some(seen);
-        steps.iter().map(|it| step(state, release, &overview, it, seen)).collect()
+        steps.iter().map(|it| step(state, release, overview, it, seen)).collect()
     };
     let source = &release.source;
     let base = state.cluster().map(|cluster| weft_proto::window::release_listing(cluster));

@@ -147,10 +147,10 @@ pub(super) fn dry_run(
     release: &mut StackRelease,
 ) -> Result<DryRun, ApiError> {
     let mut taken = start::started(state, release);
-    if !start::fits(&taken) {
+    if !start::fits(state, &taken) {
         return Err(ReleaseError::TooLarge(taken.stack).into());
     }
-    let mut after = state.clone();
+    let mut after = state.scratch();
     let refusals = take_steps(Vec::from_iter(0..taken.services.len()), |&at| {
         let written = writer.take(&after, &taken, &taken.services[at])?;
         after = writer.apply(&after, &written.changes)?;
@@ -248,8 +248,9 @@ pub(super) fn enqueue(
     seen: &Observed,
 ) -> Result<Decision<u64>, ReleaseError> {
     let open = state.open_releases(release.stack.as_str());
+    let overview = verdict::Overview::of(state, &dry_run.taken);
     let is_done = |step: &ReleaseStep| {
-        let works = || verdict::judge(state, &dry_run.taken, step, seen).0 == Verdict::Works;
+        let works = || verdict::judge_in(&overview, step, seen).0 == Verdict::Works;
         step.goal == StepGoal::Leave || !step.has_acted() && works()
     };
     // After a failure, the history should show that the stack is well again.

@@ -11,7 +11,10 @@ pub(super) fn settle(state: &State, revision: u64, mut object: Object) -> Result
     if let Object::Service(service) = &mut object
         && let Some(RoutesChange::Checked(seen)) = service.routes
     {
-        let newer = state.services().filter(|other| other.id != service.id).find(
+        // Nothing else writes to a scratch copy, and no revision is newer than the highest.
+        let may_have_rivals = !state.is_scratch() && seen < u64::MAX;
+        let others = may_have_rivals.then(|| state.services()).into_iter().flatten();
+        let newer = others.filter(|other| other.id != service.id).find(
             |other| matches!(other.routes, Some(RoutesChange::Stored(since)) if since > seen),
         );
         if let Some(other) = newer {

@@ -4,6 +4,7 @@ mod clocks;
 mod data;
 mod foreign_work;
 mod history;
+mod large_stacks;
 mod new_volumes;
 mod outcomes;
 mod pacing;

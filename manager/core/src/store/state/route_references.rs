@@ -4,6 +4,7 @@
 use super::State;
 use rpds::RedBlackTreeSetSync;
 use std::collections::BTreeSet;
+use std::sync::OnceLock;
 use weft_proto::ServiceId;
 use weft_proto::spec::{CONTAINER_NAME_LABEL, Labels, ServiceSpec, stack_of};
 use weft_routes::shared::{
@@ -49,6 +50,9 @@ pub(super) struct ReferenceIndex {
     pub(super) dependents: ServicesBy<Lookup>,
     /// By the service that their forward authentication calls.
     pub(super) callers: ServicesBy<ServiceId>,
+    /// By the hosts of their routes. Only a [scratch](State::scratch) copy has this, from its first use:
+    /// it takes parsed labels, and a manager parses none while it applies the log.
+    pub(super) hosts: Option<OnceLock<ServicesBy<String>>>,
 }
 
 impl State {

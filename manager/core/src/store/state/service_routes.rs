@@ -1,6 +1,7 @@
 //! Parses the HTTP routes of services, once per version of their labels.
 
 use super::State;
+use super::route_references::ServicesBy;
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use weft_proto::ServiceId;
@@ -8,7 +9,7 @@ use weft_proto::migrate::Migration;
 use weft_proto::object::{Cluster, Service};
 use weft_proto::spec::{KeptLabel, Labels, ServiceSpec, stack_of};
 use weft_routes::shared::{Lookup, References, defined_middlewares};
-use weft_routes::{Context, Owner, PLACEHOLDER_PORT, Problem, Reading};
+use weft_routes::{Context, Owner, PLACEHOLDER_PORT, Problem, Reading, Route, claimed_hosts};
 
 /// The labels of a service that describe HTTP routes. They are parsed lazily rather than when
 /// stored, where a parser bug would crash every manager.
@@ -81,6 +82,10 @@ impl ServiceRoutes {
     /// Checks whether two services have the same routes.
     pub fn same_routes(&self, other: &Self) -> bool {
         (&self.labels, &self.context) == (&other.labels, &other.context)
+    }
+
+    fn hosts(&self) -> BTreeSet<String> {
+        self.read().routes.iter().flat_map(claimed_hosts).map(str::to_owned).collect()
     }
 
     fn is_same(&self, other: &Self) -> bool {
@@ -180,6 +185,39 @@ impl State {
         self.service_routes.iter().filter_map(|(id, routes)| Some((self.services.get(id)?, routes)))
     }
 
+    /// Returns a copy on which many services are tried, and which is never replicated. It checks the
+    /// routes of each without visiting all the others.
+    #[must_use]
+    pub fn scratch(&self) -> State {
+        let mut copy = self.clone();
+        copy.route_references.hosts.get_or_insert_with(OnceLock::new);
+        copy
+    }
+
+    pub(in crate::store) fn is_scratch(&self) -> bool {
+        self.route_references.hosts.is_some()
+    }
+
+    /// Returns those [routed services](State::routed_services) that may have one of these routes.
+    pub fn routed_services_at(
+        &self,
+        routes: &[Route],
+    ) -> Vec<(&Arc<Service>, &Arc<ServiceRoutes>)> {
+        let Some(index) = &self.route_references.hosts else {
+            return self.routed_services().collect();
+        };
+        let index = index.get_or_init(|| {
+            let mut index = ServicesBy::default();
+            for (id, known) in self.service_routes.iter() {
+                index.replace(*id, &BTreeSet::new(), &known.hosts());
+            }
+            index
+        });
+        let hosts = routes.iter().flat_map(claimed_hosts);
+        let ids: BTreeSet<ServiceId> = hosts.flat_map(|host| index.get(host.to_owned())).collect();
+        ids.into_iter().filter_map(|id| self.service(id).zip(self.service_routes(id))).collect()
+    }
+
     /// Writes a service. Its parsed routes are kept if its labels are unchanged.
     pub(super) fn put_service(&mut self, service: Arc<Service>) {
         let old = self.services.get(&service.id).cloned();
@@ -251,6 +289,10 @@ impl State {
         let [was, is] = both
             .map(|one| one.into_iter().flat_map(ServiceRoutes::calls).map(|(id, _)| id).collect());
         self.route_references.callers.replace(id, &was, &is);
+        if let Some(hosts) = self.route_references.hosts.as_mut().and_then(OnceLock::get_mut) {
+            let [was, is] = both.map(|one| one.map(ServiceRoutes::hosts).unwrap_or_default());
+            hosts.replace(id, &was, &is);
+        }
         match new {
             Some(new) => self.service_routes.insert_mut(id, Arc::new(new)),
             None => _ = self.service_routes.remove_mut(&id),
@@ -271,6 +313,29 @@ mod tests {
 
     fn changed(state: &State, change: Change) -> State {
         fixture::after(state, Timestamp::default(), vec![change])
+    }
+
+    #[test]
+    fn a_scratch_copy_finds_the_services_of_a_host_after_every_change() {
+        let at = |service: &Service, host: &str| {
+            let mut service = service.clone();
+            let labels = [("weft.http.host", host), ("weft.http.port", "80")];
+            service.spec.labels =
+                labels.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+            service
+        };
+        let (web, api) =
+            (at(&fixture::service(1, 1), "a.test"), at(&fixture::service(2, 1), "b.test"));
+        let state = fixture::state(vec![web.clone().into(), api.clone().into()]).scratch();
+        let routes = state.service_routes(web.id).unwrap().read().routes.clone();
+        let found = |state: &State| {
+            Vec::from_iter(state.routed_services_at(&routes).into_iter().map(|(it, _)| it.id))
+        };
+        assert_eq!(found(&state), [web.id]);
+        let state = changed(&state, Change::update(at(state.service(web.id).unwrap(), "c.test")));
+        assert!(found(&state).is_empty());
+        let state = changed(&state, Change::update(at(state.service(api.id).unwrap(), "a.test")));
+        assert_eq!(found(&state), [api.id]);
     }
 
     #[test]
