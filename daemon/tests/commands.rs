@@ -11,6 +11,8 @@ mod fake;
 mod secret_variables;
 #[path = "commands/stack_check.rs"]
 mod stack_check;
+#[path = "commands/stack_rm.rs"]
+mod stack_rm;
 
 use fake::Fake;
 use serde_json::Value;
