@@ -8,12 +8,13 @@ use hyper_util::rt::TokioIo;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use tokio::net::UnixStream;
 use tokio::time::timeout;
 use tonic::transport::{Channel, Endpoint};
 use tower::service_fn;
-use weft_pki::{NEXT_MANAGER_AFTER, UserCredentials, first_success, user_channel};
+use weft_pki::{NEXT_MANAGER_AFTER, UserCredentials, first_success, user_channel_with_failover};
 use weft_proto::console_caller::ConsoleCaller;
 use weft_proto::wire::control_client::ControlClient;
 use weft_proto::wire::local_client::LocalClient;
@@ -34,18 +35,25 @@ pub fn default_socket() -> PathBuf {
 }
 
 /// Connection to a daemon or manager. Calls that may have started are repeated only within
-/// [`Client::retry`].
+/// [`Client::retry`] and [`Client::read`].
 #[derive(Clone, Debug)]
 pub struct Client {
     channel: Channel,
     stale_reads: StaleReads,
     managers: Option<Vec<SocketAddr>>,
+    /// A [read](Client::read) or a [change](Client::retry) has succeeded, so a command is under way.
+    pub(crate) has_begun: Arc<AtomicBool>,
 }
 
 impl Client {
     /// Wraps an existing channel.
     pub fn new(channel: Channel) -> Client {
-        Client { channel, stale_reads: StaleReads::default(), managers: None }
+        Client {
+            channel,
+            stale_reads: StaleReads::default(),
+            managers: None,
+            has_begun: Arc::default(),
+        }
     }
 
     /// Connects to the daemon that listens on `socket`.
@@ -75,14 +83,15 @@ impl Client {
         Ok(Client::new(channel))
     }
 
-    /// Connects to the first reachable manager of a bundle.
+    /// Connects to the first reachable manager of a bundle, and to another if that one is lost.
     pub async fn connect_remote(
         context: &Name,
         managers: &[SocketAddr],
         credentials: &Arc<UserCredentials>,
     ) -> Result<Client, Unreachable> {
-        let attempt = |&addr| {
-            let client = Client::new(user_channel(addr, credentials.clone()));
+        let attempt = |&addr: &SocketAddr| {
+            let others = managers.iter().copied().filter(|other| *other != addr).collect();
+            let client = Client::new(user_channel_with_failover(addr, others, credentials.clone()));
             async move {
                 let probed = timeout(PROBE_TIMEOUT, client.probe()).await;
                 let cluster = probed.unwrap_or_else(|_| Err(format!("{addr} does not answer")))?;
@@ -131,7 +140,7 @@ impl Client {
     /// Returns a client for follow-up reads. They are at least as recent as the previous read, and
     /// do not involve the leader.
     pub fn continued(&self) -> Client {
-        Client { stale_reads: self.stale_reads.continued(), ..Client::new(self.channel.clone()) }
+        Client { stale_reads: self.stale_reads.continued(), managers: None, ..self.clone() }
     }
 
     /// Returns the read options for list requests.

@@ -57,7 +57,7 @@ pub use transport::{
     PeerIdentity, ServerStream, channel, channel_as, connect_error, consensus_channel,
     enrol_channel, explain, first_success, is_removed_status, login_channel, peer_of,
     removed_status, serve_hosts, serve_incoming, server, server_with_max_connection_age,
-    source_network, user_channel, user_channel_to_any,
+    source_network, user_channel, user_channel_to_any, user_channel_with_failover,
 };
 pub use trust_bundle::{TrustBundle, TrustBundleError};
 pub use unlock_key::{ParseUnlockKeyError, UnlockKey};

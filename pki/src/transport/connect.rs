@@ -6,6 +6,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use weft_proto::ClusterId;
@@ -176,6 +177,19 @@ pub fn user_channel_to_any(
     others: Vec<SocketAddr>,
     credentials: Arc<UserCredentials>,
 ) -> Channel {
+    to_any(first, move || others.clone(), move |addr| reach_as_user(addr, credentials.clone()))
+}
+
+/// Like [`user_channel_to_any`], but the first connection goes only to `first`. So the caller knows
+/// which manager has answered its first call.
+pub fn user_channel_with_failover(
+    first: SocketAddr,
+    others: Vec<SocketAddr>,
+    credentials: Arc<UserCredentials>,
+) -> Channel {
+    let has_tried = AtomicBool::new(false);
+    let others =
+        move || if has_tried.swap(true, Ordering::Relaxed) { others.clone() } else { Vec::new() };
     to_any(first, others, move |addr| reach_as_user(addr, credentials.clone()))
 }
 
@@ -186,6 +200,7 @@ pub fn login_channel(
     roots: Vec<RootCert>,
     cluster: ClusterId,
 ) -> Channel {
+    let others = move || others.clone();
     to_any(first, others, move |addr| {
         let config = tls::login_config(&roots, cluster, Arc::new(DefaultTimeProvider));
         async move {
@@ -196,13 +211,14 @@ pub fn login_channel(
     })
 }
 
-fn to_any<C, F>(first: SocketAddr, others: Vec<SocketAddr>, reach: C) -> Channel
+fn to_any<O, C, F>(first: SocketAddr, others: O, reach: C) -> Channel
 where
+    O: Fn() -> Vec<SocketAddr> + Send + Sync + 'static,
     C: Fn(SocketAddr) -> F + Send + Sync + 'static,
     F: Future<Output = Result<TokioIo<ClientStream>, ConnectError>> + Send + 'static,
 {
     lazy(first, move || {
-        let attempts = [first].iter().chain(&others).copied().map(&reach).collect();
+        let attempts = [first].into_iter().chain(others()).map(&reach).collect();
         async move {
             first_success(attempts, NEXT_MANAGER_AFTER)
                 .await

@@ -17,7 +17,7 @@ pub use accept::{serve_hosts, serve_incoming, source as source_network};
 pub use address_book::{AddressBook, Alternative};
 pub use connect::{
     Expect, NEXT_MANAGER_AFTER, channel, consensus_channel, enrol_channel, login_channel,
-    user_channel, user_channel_to_any,
+    user_channel, user_channel_to_any, user_channel_with_failover,
 };
 pub use error::{ConnectError, connect_error, explain};
 pub use in_process::{InProcessStream, channel_as};

@@ -8,7 +8,7 @@ use clap::Args;
 use std::time::Duration;
 use tokio::time::sleep;
 use weft_client::time_point::TimePoint;
-use weft_client::{Client, RequestError, time_point};
+use weft_client::{Client, Control, RequestError, time_point};
 use weft_proto::wire;
 
 /// Polling interval of `--follow`. Audit records are rare and not urgent.
@@ -75,12 +75,7 @@ async fn fetch(
     client: &Client,
     request: &mut wire::ListAuditRequest,
 ) -> Result<Vec<AuditRow>, RequestError> {
-    let response = client
-        .control()
-        .list_audit(request.clone())
-        .await
-        .map_err(RequestError::from)?
-        .into_inner();
+    let response = client.read(&*request, Control::list_audit).await?;
     request.after_revision = request.after_revision.max(response.revision);
     Ok(render::rows(response.records))
 }

@@ -131,5 +131,5 @@ async fn claim(
 }
 
 async fn list(client: &Client) -> Result<wire::ListDnsNamesResponse, RequestError> {
-    Ok(client.control().list_dns_names(wire::ListDnsNamesRequest {}).await?.into_inner())
+    client.read(&wire::ListDnsNamesRequest {}, Control::list_dns_names).await
 }

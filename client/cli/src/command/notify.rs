@@ -158,8 +158,8 @@ fn read_headers(given: Vec<String>) -> anyhow::Result<Vec<String>> {
 }
 
 async fn ls(context: &CliContext, client: &Client, args: &LsArgs) -> anyhow::Result<()> {
-    let response = client.control().list_receivers(wire::ListReceiversRequest {}).await;
-    let listed = response.map_err(RequestError::from)?.into_inner().receivers;
+    let request = wire::ListReceiversRequest {};
+    let listed = client.read(&request, Control::list_receivers).await?.receivers;
     let rows: Vec<ReceiverRow> = listed.into_iter().map(ReceiverRow::from).collect();
     args.output.print(&rows, |_| Vec::new(), |rows| render::table(rows, context.now()))
 }

@@ -9,7 +9,7 @@ use clap::{Args, Subcommand};
 use std::process::ExitCode;
 use std::time::Duration;
 use weft_client::time_point::{self, TimePoint};
-use weft_client::{Client, Control, RequestError};
+use weft_client::{Client, Control};
 use weft_proto::wire;
 
 /// Exit codes of `weft status`. 1 and 2 are those of errors and of wrong usage.
@@ -98,7 +98,7 @@ async fn list(
     stack: Option<String>,
 ) -> anyhow::Result<wire::ListProblemsResponse> {
     let request = wire::ListProblemsRequest { stack: stack.unwrap_or_default() };
-    Ok(client.control().list_problems(request).await.map_err(RequestError::from)?.into_inner())
+    Ok(client.read(&request, Control::list_problems).await?)
 }
 
 async fn mute(
@@ -144,8 +144,7 @@ async fn history(context: &CliContext, client: &Client, args: HistoryArgs) -> an
         since_ms: millis(args.since),
         until_ms: millis(args.until),
     };
-    let response =
-        client.control().list_history(request).await.map_err(RequestError::from)?.into_inner();
+    let response = client.read(&request, Control::list_history).await?;
     if response.truncated {
         output::warnings(&["older entries are left out: see them with --until".to_owned()]);
     }

@@ -6,7 +6,7 @@ use crate::output::{Format, ReadArgs};
 use crate::render::stats as render;
 use clap::Args;
 use serde::Serialize;
-use weft_client::RequestError;
+use weft_client::Control;
 use weft_proto::wire;
 
 /// Options of `weft stats`.
@@ -42,7 +42,7 @@ pub(super) async fn run(context: &CliContext, args: &StatsArgs) -> anyhow::Resul
         range_seconds: 0,
         read: client.read_options(),
     };
-    let stats = client.control().get_stats(request).await.map_err(RequestError::from)?.into_inner();
+    let stats = client.read(&request, Control::get_stats).await?;
     client.report_revision(stats.shown.as_ref());
     if args.nodes {
         show(args.format, &render::rows(&stats.nodes), render::nodes)?;

@@ -1,6 +1,6 @@
 //! Fetches cluster settings.
 
-use weft_client::{Client, RequestError};
+use weft_client::{Client, Control};
 use weft_proto::object::HttpSettings;
 use weft_proto::wire;
 
@@ -14,14 +14,12 @@ pub(crate) async fn cluster_name(client: &Client) -> Option<String> {
 /// Fetches the HTTP routing settings; `None` for users who are restricted to a stack.
 pub(crate) async fn http_settings(client: &Client) -> anyhow::Result<Option<HttpSettings>> {
     let request = wire::GetClusterRequest { read: client.read_options() };
-    match client.control().get_cluster(request).await {
+    match client.read(&request, Control::get_cluster).await {
         Ok(response) => {
-            let settings = response.into_inner().settings.unwrap_or_default();
+            let settings = response.settings.unwrap_or_default();
             Ok(Some(settings.http.unwrap_or_default().try_into()?))
         }
-        Err(status) => match RequestError::from(status) {
-            error if error.is_denied() => Ok(None),
-            error => Err(error.into()),
-        },
+        Err(error) if error.is_denied() => Ok(None),
+        Err(error) => Err(error.into()),
     }
 }

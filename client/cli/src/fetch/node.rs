@@ -2,7 +2,7 @@
 
 use crate::render::node::Managers;
 use anyhow::bail;
-use weft_client::{Client, RequestError};
+use weft_client::{Client, Control};
 use weft_proto::object::{DataPorts, Node};
 use weft_proto::wire;
 
@@ -19,8 +19,7 @@ pub(crate) struct Nodes {
 /// Fetches all nodes.
 pub(crate) async fn nodes(client: &Client) -> anyhow::Result<Nodes> {
     let request = wire::ListNodesRequest { read: client.read_options() };
-    let response =
-        client.control().list_nodes(request).await.map_err(RequestError::from)?.into_inner();
+    let response = client.read(&request, Control::list_nodes).await?;
     client.report_revision(response.shown.as_ref());
     let all: Result<_, _> = response.nodes.into_iter().map(Node::try_from).collect();
     Ok(Nodes {

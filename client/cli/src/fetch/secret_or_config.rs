@@ -4,7 +4,7 @@ use crate::render::secret_or_config::Listed;
 use tonic::Code;
 use weft_archive::Outline;
 use weft_client::in_use::Versions;
-use weft_client::{Client, Control, RequestError};
+use weft_client::{Client, Control};
 use weft_proto::object::SecretOrConfig;
 use weft_proto::spec::{FileRef, SecretOrConfigKind};
 use weft_proto::wire;
@@ -27,12 +27,10 @@ pub(crate) async fn secrets_or_configs_in_use(
 ) -> anyhow::Result<Vec<Listed>> {
     let request =
         wire::ListMaterialsRequest { target: target.to_owned(), read: client.read_options() };
-    let mut control = client.control();
     let response = match kind {
-        SecretOrConfigKind::Secret => control.list_secrets(request).await,
-        SecretOrConfigKind::Config => control.list_configs(request).await,
+        SecretOrConfigKind::Secret => client.read(&request, Control::list_secrets).await?,
+        SecretOrConfigKind::Config => client.read(&request, Control::list_configs).await?,
     };
-    let response = response.map_err(RequestError::from)?.into_inner();
     client.report_revision(response.shown.as_ref());
     let mut found = Vec::new();
     for listing in response.materials {

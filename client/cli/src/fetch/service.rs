@@ -6,7 +6,7 @@ use crate::render::task;
 use crate::render::task::{NodeNames, TaskRow};
 use std::collections::BTreeSet;
 use weft_client::in_use::InUse;
-use weft_client::{Client, RequestError};
+use weft_client::{Client, Control, RequestError};
 use weft_proto::migrate::Migration;
 use weft_proto::object::{Node, NodeState, Service, Task};
 use weft_proto::{NodeId, ServiceId, wire};
@@ -104,7 +104,7 @@ fn read_deployed(listed: wire::ListServicesResponse) -> anyhow::Result<Deployed>
 async fn list(client: &Client, target: &str) -> Result<wire::ListServicesResponse, RequestError> {
     let request =
         wire::ListServicesRequest { target: target.to_owned(), read: client.read_options() };
-    let response = client.control().list_services(request).await?.into_inner();
+    let response = client.read(&request, Control::list_services).await?;
     client.report_revision(response.shown.as_ref());
     Ok(response)
 }
@@ -145,8 +145,7 @@ pub(crate) async fn service_in_use(
 pub(crate) async fn unprogrammed(client: &Client, target: &str) -> anyhow::Result<Vec<String>> {
     let request =
         wire::GetProgrammedRequest { service: target.to_owned(), read: client.read_options() };
-    let response = client.control().get_programmed(request).await.map_err(RequestError::from)?;
-    Ok(response.into_inner().behind_hostnames)
+    Ok(client.read(&request, Control::get_programmed).await?.behind_hostnames)
 }
 
 /// Fetches the tasks of a service, or of all with an empty target, with the names of nodes.
@@ -187,8 +186,7 @@ pub(crate) async fn tasks_and_nodes(client: &Client, target: &str) -> anyhow::Re
         read: client.read_options(),
         ..wire::ListTasksRequest::all()
     };
-    let mut response =
-        client.control().list_tasks(request).await.map_err(RequestError::from)?.into_inner();
+    let mut response = client.read(&request, Control::list_tasks).await?;
     client.report_revision(response.shown.as_ref());
     let tasks = response.read_tasks();
     let nodes: Result<Vec<_>, _> = response.nodes.into_iter().map(Node::try_from).collect();
@@ -208,9 +206,8 @@ pub(crate) async fn stopping_slots(
         read: client.read_options(),
         ..wire::ListTasksRequest::all()
     };
-    let mut response = match client.control().list_tasks(request).await.map_err(RequestError::from)
-    {
-        Ok(response) => response.into_inner(),
+    let mut response = match client.read(&request, Control::list_tasks).await {
+        Ok(response) => response,
         Err(error) if error.is_not_found() => return Ok((Vec::new(), None)),
         Err(error) => return Err(error.into()),
     };

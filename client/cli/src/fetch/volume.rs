@@ -1,7 +1,7 @@
 //! Fetches volumes.
 
 use crate::render::volume::{VolumeRow, row};
-use weft_client::{Client, RequestError};
+use weft_client::{Client, Control};
 use weft_proto::wire;
 
 /// Fetches a volume, or all with an empty target, including those that only nodes know of.
@@ -11,8 +11,7 @@ pub(crate) async fn volumes(client: &Client, target: &str) -> anyhow::Result<Vec
         all: true,
         read: client.read_options(),
     };
-    let response =
-        client.control().list_volumes(request).await.map_err(RequestError::from)?.into_inner();
+    let response = client.read(&request, Control::list_volumes).await?;
     client.report_revision(response.shown.as_ref());
     Ok(response.volumes.into_iter().map(row).collect::<Result<_, _>>()?)
 }

@@ -199,8 +199,7 @@ async fn create(
 async fn ls(context: &CliContext, args: &LsArgs) -> anyhow::Result<()> {
     let client = context.connect().await?;
     let request = wire::ListJoinTokensRequest {};
-    let response =
-        client.control().list_join_tokens(request).await.map_err(RequestError::from)?.into_inner();
+    let response = client.read(&request, Control::list_join_tokens).await?;
     let now = Timestamp::from_millis(response.now_ms);
     let rows: Vec<TokenRow> =
         response.tokens.into_iter().map(|token| render::join_token::row(token, now)).collect();

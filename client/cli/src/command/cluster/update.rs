@@ -10,7 +10,7 @@ use crate::output;
 use clap::{Args, ValueEnum};
 use ipnet::IpNet;
 use std::net::IpAddr;
-use weft_client::{Client, Control, RequestError};
+use weft_client::{Client, Control};
 use weft_proto::log_retention::LogRetention;
 use weft_proto::object::HttpSettings;
 use weft_proto::spec::Constraint;
@@ -261,8 +261,7 @@ async fn update_http(context: &CliContext, client: &Client, args: &HttpArgs) -> 
     let root = args.acme.read_root()?;
     retry_on_conflict(async || {
         let request = wire::GetClusterRequest::default();
-        let cluster =
-            client.control().get_cluster(request).await.map_err(RequestError::from)?.into_inner();
+        let cluster = client.read(&request, Control::get_cluster).await?;
         let settings = cluster.settings.unwrap_or_default().http;
         let mut settings = HttpSettings::try_from(settings.unwrap_or_default())?;
         args.apply(&mut settings, root.as_ref());

@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 use weft_client::drain::set_availability;
-use weft_client::{Client, RequestError};
+use weft_client::{Client, Control};
 use weft_proto::object::{Node, Task};
 use weft_proto::wire;
 
@@ -277,8 +277,7 @@ fn quorum(managers: &Managers, nodes: &[Node]) -> Blocker {
 async fn tasks(client: &Client, node: &Node) -> anyhow::Result<Vec<Task>> {
     let request =
         wire::ListTasksRequest { node: node.id.to_string(), ..wire::ListTasksRequest::all() };
-    let mut response =
-        client.control().list_tasks(request).await.map_err(RequestError::from)?.into_inner();
+    let mut response = client.read(&request, Control::list_tasks).await?;
     let mut tasks = response.read_tasks()?;
     tasks.retain(|task| !task.status.state.is_terminal());
     Ok(tasks)
@@ -293,7 +292,7 @@ mod tests {
 
     #[test]
     fn the_wait_survives_an_election_but_not_a_rejection() {
-        let error = |status: Status| anyhow::Error::from(RequestError::from(status));
+        let error = |status: Status| anyhow::Error::from(weft_client::RequestError::from(status));
         assert!(is_transient(&error(Status::unavailable("no leader"))));
         assert!(!is_transient(&error(Status::permission_denied("no"))));
         assert!(!is_transient(&anyhow::anyhow!("invalid answer")));

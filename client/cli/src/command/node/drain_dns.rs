@@ -1,6 +1,6 @@
 //! Finds out whether public DNS names still lead clients to drained nodes.
 
-use weft_client::{Client, RequestError};
+use weft_client::{Client, Control};
 use weft_proto::object::{Node, Omission};
 use weft_proto::wire;
 
@@ -17,9 +17,9 @@ pub(super) enum InDns {
 
 /// Returns the worst finding; `None` if no client is led to these nodes.
 pub(super) async fn find(client: &Client, nodes: &[Node]) -> anyhow::Result<Option<InDns>> {
-    let response = client.control().list_dns_names(wire::ListDnsNamesRequest {}).await;
+    let response = client.read(&wire::ListDnsNamesRequest {}, Control::list_dns_names).await?;
     let going: Vec<&str> = nodes.iter().map(|node| node.id.as_str()).collect();
-    Ok(judge(response.map_err(RequestError::from)?.get_ref(), &going))
+    Ok(judge(&response, &going))
 }
 
 fn judge(listed: &wire::ListDnsNamesResponse, going: &[&str]) -> Option<InDns> {

@@ -246,8 +246,7 @@ async fn ps(context: &CliContext, client: &Client, args: PsArgs) -> anyhow::Resu
             read: client.read_options(),
             ..wire::ListTasksRequest::all()
         };
-        let mut response =
-            client.control().list_tasks(request).await.map_err(RequestError::from)?.into_inner();
+        let mut response = client.read(&request, Control::list_tasks).await?;
         client.report_revision(response.shown.as_ref());
         tasks.extend(response.read_tasks()?);
         Ok(())

@@ -5,7 +5,7 @@ use crate::render::service::Counts;
 use anyhow::bail;
 use std::collections::BTreeSet;
 use weft_client::in_use::InUse;
-use weft_client::{Client, RequestError};
+use weft_client::{Client, Control};
 use weft_proto::object::{Network, SecretOrConfig, Service, Volume};
 use weft_proto::spec::{Labels, SecretOrConfigKind, stack_of};
 use weft_proto::{Name, wire};
@@ -95,13 +95,7 @@ impl ListedVolume {
 pub(super) async fn volume_listings(client: &Client) -> anyhow::Result<Vec<wire::VolumeListing>> {
     let read = client.read_options();
     let request = wire::ListVolumesRequest { target: String::new(), all: true, read };
-    Ok(client
-        .control()
-        .list_volumes(request)
-        .await
-        .map_err(RequestError::from)?
-        .into_inner()
-        .volumes)
+    Ok(client.read(&request, Control::list_volumes).await?.volumes)
 }
 
 /// Fetches the volumes that the cluster has a record of.

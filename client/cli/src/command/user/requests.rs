@@ -1,7 +1,7 @@
 //! The requests that several subcommands of `weft user` send.
 
 use crate::cli_context::CliContext;
-use weft_client::{Client, Control, RequestError};
+use weft_client::{Client, Control};
 use weft_proto::object::{RefreshGrant, User};
 use weft_proto::wire;
 
@@ -15,8 +15,7 @@ pub(super) struct Listing {
 
 pub(super) async fn fetch(client: &Client, target: &str, stale: bool) -> anyhow::Result<Listing> {
     let request = wire::ListUsersRequest { target: target.to_owned(), stale };
-    let listed =
-        client.control().list_users(request).await.map_err(RequestError::from)?.into_inner();
+    let listed = client.read(&request, Control::list_users).await?;
     Ok(Listing {
         users: listed.users.into_iter().map(User::try_from).collect::<Result<_, _>>()?,
         without_issuer: listed.without_issuer,

@@ -5,7 +5,7 @@ use crate::output::row_format::DisplayFields;
 use crate::output::{ListArgs, Row};
 use crate::render::{table, time};
 use serde::Serialize;
-use weft_client::{Client, RequestError};
+use weft_client::{Client, Control};
 use weft_proto::object::RemovedCopy;
 use weft_proto::spec::{Labels, stack_of};
 use weft_proto::time::Timestamp;
@@ -48,9 +48,9 @@ impl Row for RemovedRow {
 pub(super) async fn ls(client: &Client, list: ListArgs, now: Timestamp) -> anyhow::Result<()> {
     let read = client.read_options();
     let request = wire::ListVolumesRequest { target: String::new(), all: true, read };
-    let response = client.control().list_volumes(request).await.map_err(RequestError::from)?;
+    let response = client.read(&request, Control::list_volumes).await?;
     let mut rows = Vec::new();
-    for listing in response.into_inner().removed {
+    for listing in response.removed {
         let copy = RemovedCopy::from(listing.copy.unwrap_or_default());
         rows.push(RemovedRow {
             name: copy.volume.reference(),
