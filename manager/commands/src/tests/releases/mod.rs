@@ -3,6 +3,7 @@
 mod clocks;
 mod data;
 mod history;
+mod meanwhile;
 mod new_volumes;
 mod outcomes;
 mod pacing;
