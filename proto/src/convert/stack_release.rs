@@ -87,6 +87,7 @@ fn wire_step(step: &ReleaseStep) -> wire::ReleaseStep {
         after: step.after.iter().map(dependency).collect(),
         awaited: step.awaited,
         keeps_digest: step.keeps_digest,
+        keeps_replicas: step.keeps_replicas,
         keeps_versions: step.keeps_versions.iter().map(ToString::to_string).collect(),
         rolls_back: step.rolls_back,
         one_shot: step.one_shot,
@@ -119,6 +120,7 @@ fn read_step(wire: wire::ReleaseStep) -> Result<ReleaseStep, ConvertError> {
         after: field::list("after", wire.after, read_dependency)?,
         awaited: wire.awaited,
         keeps_digest: wire.keeps_digest,
+        keeps_replicas: wire.keeps_replicas,
         keeps_versions: wire
             .keeps_versions
             .iter()

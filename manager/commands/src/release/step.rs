@@ -3,7 +3,7 @@
 use crate::error::ApiError;
 use crate::image::registry_login;
 use crate::image::registry_login::NewId;
-use crate::release::{members, step_tasks, versions};
+use crate::release::{meanwhile, members, step_tasks, versions};
 use crate::service;
 use weft_core::caller::Scope;
 use weft_core::images::registry_logins;
@@ -30,7 +30,8 @@ pub(super) struct Writer<'a> {
 }
 
 impl Writer<'_> {
-    /// Returns the changes of a step, and the step as it is afterwards.
+    /// Returns the changes of a step, and the step as it is afterwards. It has failed if another command
+    /// has changed its service meanwhile. Unlike a refusal, no other step can mend that.
     pub(super) fn take(
         self,
         state: &State,
@@ -38,7 +39,13 @@ impl Writer<'_> {
         step: &ReleaseStep,
     ) -> Result<Decision<ReleaseStep>, ApiError> {
         let old = members::named(state, &release.stack, &step.spec.name);
+        if let Some(failed) = meanwhile::check_step(release, step, old) {
+            return Ok(Decision { changes: Vec::new(), outcome: failed });
+        }
         let step = &mut step.clone();
+        if let Some(old) = old {
+            meanwhile::catch_up(step, &old.spec);
+        }
         versions::keep_unchanged(state, release, step);
         let mut taken = ReleaseStep { state: StepState::Applied, since: self.now, ..step.clone() };
         // Labels that the service has got since the release began are no change of this step.
@@ -158,9 +165,6 @@ impl Writer<'_> {
         old: &Service,
     ) -> Result<(StepAction, Decision<Service>), ApiError> {
         let mut spec = members::restarted_like(&step.spec, &old.spec);
-        if step.keeps_digest {
-            keep_digest(&mut spec, &old.spec);
-        }
         let is_same = spec == old.spec;
         let has_failed = is_repeated(old, step.awaited)
             && ended_in_failure(old, &step_tasks::tasks(state, old.id));
@@ -201,7 +205,8 @@ impl Writer<'_> {
     ) -> Result<(StepAction, Decision<Service>), ApiError> {
         let mut spec = members::scaled_like(&step.spec, &old.spec);
         if release.direction() == Direction::UndoAfterFailure
-            && let Some(failed) = release.services.iter().find(|it| it.id == old.id)
+            && let Some(failed) =
+                release.services.named(&old.spec.name).filter(|it| it.id == old.id)
         {
             // The failed release's own scaling is undone too, unless a user has scaled since.
             spec.mode = if failed.spec.mode == old.spec.mode { step.spec.mode } else { spec.mode };
@@ -252,18 +257,6 @@ fn unchanged(service: &Service) -> (StepAction, Decision<Service>) {
     (StepAction::Keep, Decision { changes: Vec::new(), outcome: service.clone() })
 }
 
-/// Takes over the digest that a release has given the service while this one waited.
-fn keep_digest(spec: &mut ServiceSpec, old: &ServiceSpec) {
-    if let (Some(image), Some(old)) = (&mut spec.task.image, &old.task.image)
-        && image.reference == old.reference
-        && image.digest.is_some()
-    {
-        image.digest.clone_from(&old.digest);
-        image.processors.clone_from(&old.processors);
-        image.stored = old.stored;
-    }
-}
-
 /// Changes the service that a transaction writes.
 fn amend(written: &mut Decision<Service>, change: impl FnOnce(&mut Service)) {
     change(&mut written.outcome);
@@ -289,6 +282,7 @@ fn is_forced(release: &StackRelease, step: &ReleaseStep, old: Option<&Service>) 
         let after = &step.spec.task;
         before.mounts == after.mounts && before.template_labels == after.template_labels
     });
-    let is_for_another = keeps_mounts && !has_failed && release.steps().iter().any(remounts);
-    release.force && (release.goes_back() || !is_for_another)
+    // Last, since it goes through the other steps.
+    let is_for_another = || keeps_mounts && !has_failed && release.steps().iter().any(remounts);
+    release.force && (release.goes_back() || !is_for_another())
 }

@@ -9,7 +9,7 @@ use crate::release::history::History;
 use crate::release::step::Writer;
 use crate::release::step_order::take_steps;
 use crate::release::verdict::{Observed, Verdict};
-use crate::release::{conclusion, members, start, verdict};
+use crate::release::{conclusion, meanwhile, members, start, verdict};
 use crate::secret_or_config::SecretOrConfigError;
 use crate::service;
 use crate::service::{file_refs, replica_volumes, warnings};
@@ -25,7 +25,7 @@ use weft_proto::object::{
     Data, ReleaseKind, ReleaseSource, ReleaseState, ReleaseStep, Service, StackRelease,
     StepDependency, StepGoal,
 };
-use weft_proto::{Name, ServiceId, wire};
+use weft_proto::{ServiceId, wire};
 
 /// Maximum number of open releases of a stack. Only those of different services queue up.
 const MAX_OPEN: usize = 20;
@@ -49,7 +49,7 @@ pub(super) fn read(
     release.unselected = request.unselected.iter().filter_map(|name| name.parse().ok()).collect();
     let mut earlier = BTreeSet::new();
     for sent in &request.services {
-        let mut step = read_step(state, writer, &history.stack, sent)?;
+        let mut step = read_step(state, writer, history, sent)?;
         // So the steps cannot wait for each other.
         step.after.retain(|dependency| earlier.contains(&dependency.service));
         if !earlier.insert(step.spec.name.clone()) {
@@ -80,12 +80,16 @@ fn check_kept_labels(state: &State, release: &StackRelease) -> Result<(), ApiErr
 fn read_step(
     state: &State,
     writer: Writer<'_>,
-    stack: &Name,
+    history: &History,
     sent: &wire::SubmittedService,
 ) -> Result<ReleaseStep, ApiError> {
+    let stack = &history.stack;
     let cluster = crate::cluster::get(state)?;
     let spec = sent.spec.as_ref().ok_or(ApiError::Incomplete("service spec"))?;
     let old = spec.name.parse().ok().and_then(|name| members::named(state, stack, &name));
+    if let Some((old, seen)) = old.zip(sent.seen_version) {
+        meanwhile::check_seen(history, old, seen)?;
+    }
     let held = old.map(|old| &*old.spec.task);
     let spec =
         service::read(state, writer.scope, spec, held).map_err(|it| refused(&spec.name, it))?;
@@ -103,7 +107,7 @@ fn read_step(
         .map(|(_, file)| file.secret_or_config)
         .collect();
     let monitor = sent.monitor_ms.map(Duration::from_millis);
-    Ok(ReleaseStep {
+    let mut step = ReleaseStep {
         after: sent
             .after
             .iter()
@@ -112,11 +116,18 @@ fn read_step(
             .collect::<Result<_, _>>()?,
         awaited: sent.awaited,
         keeps_digest: sent.keeps_digest,
+        keeps_replicas: sent.keeps_replicas,
         keeps_versions,
         rolls_back: !sent.stays_on_failure,
         monitor: monitor.unwrap_or(cluster.settings.release_monitor()),
         ..ReleaseStep::new(StepGoal::Deploy, id, spec)
-    })
+    };
+    if let Some(old) = old {
+        meanwhile::catch_up(&mut step, &old.spec);
+    }
+    // Until the upgrade is finalized, it has the number of now, and fails if that changes.
+    step.keeps_replicas &= state.is_finalized();
+    Ok(step)
 }
 
 fn refused(service: &str, error: ApiError) -> ApiError {
@@ -243,7 +254,7 @@ pub(super) fn check_not_overtaken(
 pub(super) fn enqueue(
     state: &State,
     history: &History,
-    release: StackRelease,
+    mut release: StackRelease,
     dry_run: &DryRun,
     seen: &Observed,
 ) -> Result<Decision<u64>, ReleaseError> {
@@ -276,6 +287,7 @@ pub(super) fn enqueue(
         return Err(ReleaseError::TooManyWaiting(release.stack));
     }
     let number = release.number;
+    meanwhile::record(state, &mut release);
     changes.extend(guards(state, &release));
     changes.extend(history.record());
     changes.push(Change::create(release));
@@ -285,7 +297,7 @@ pub(super) fn enqueue(
 /// Guards the transaction: the secrets and configs must still have the versions that a release names.
 fn guards(state: &State, release: &StackRelease) -> Vec<Change> {
     let mut guards = BTreeMap::new();
-    for ReleaseStep { spec, .. } in &release.services {
+    for (_, spec) in release.specs() {
         let ids = spec.task.files.iter().map(|file| file.secret_or_config);
         guards.extend(ids.zip(file_refs::guards(state, spec)));
     }
@@ -307,6 +319,7 @@ fn is_repeated_by(state: &State, open: &StackRelease, new: &StackRelease) -> boo
         open.step(&step.spec.name).is_some_and(|it| {
             let spec = members::with_current_labels(state, &open.stack, it);
             it.goal == step.goal
+                && it.keeps_replicas == step.keeps_replicas
                 && it.keeps_versions == step.keeps_versions
                 && members::restarted_like(&step.spec, &spec) == spec
         })
