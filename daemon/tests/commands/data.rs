@@ -23,6 +23,12 @@ fn try_deploy(fake: &Fake, service: &str, keys: &str, options: &[&str]) -> Run {
     weft(&fake.socket(), &[&args[..], options].concat())
 }
 
+/// Returns the service of the last release.
+fn submitted(fake: &Fake) -> wire::SubmittedService {
+    let mut releases = fake.cluster.requests::<wire::SubmitReleaseRequest>("SubmitRelease");
+    releases.pop().unwrap().services.remove(0)
+}
+
 fn change_service(fake: &Fake, change: impl FnOnce(&mut wire::Service)) {
     change(&mut fake.state.lock().unwrap().services[0]);
 }
@@ -47,12 +53,52 @@ fn deploying_again_resumes_a_paused_update_or_rollback() {
             let state = wire::update_status::State::from(state).into();
             service.update = Some(wire::UpdateStatus { state, ..wire::UpdateStatus::default() });
         });
-        let run = deploy(&fake, "web", "", &[]);
-        assert_eq!(run.out, "resume the paused update of service shop_web\n");
-        let [update]: [wire::UpdateServiceRequest; 1] =
-            fake.cluster.requests("UpdateService").try_into().unwrap();
-        assert_eq!(update.resolve_image, resolves);
+        let run = deploy(&fake, "web", "", &["--dry-run"]);
+        assert_eq!(run.out, "would resume the paused update of service shop_web\n");
+        deploy(&fake, "web", "", &[]);
+        assert_eq!(submitted(&fake).resolve_image, resolves);
     }
+}
+
+#[test]
+fn a_release_says_which_version_it_has_read_and_whether_the_file_sets_the_replicas() {
+    let fake = Fake::start();
+    deploy(&fake, "web", "deploy: {replicas: 2}", &[]);
+    let first = submitted(&fake);
+    assert_eq!((first.keeps_replicas, first.seen_version), (false, Some(0)));
+    let version = fake.state.lock().unwrap().services[0].meta.as_ref().unwrap().version;
+    deploy(&fake, "web", "", &[]);
+    let second = submitted(&fake);
+    assert_eq!((second.keeps_replicas, second.seen_version), (true, Some(version)));
+}
+
+#[test]
+fn a_stack_that_is_too_large_for_the_previous_release_has_to_wait_for_the_upgrade() {
+    let too_large = wire::SubmitReleaseResponse { too_large: true, ..Default::default() };
+    for exceeds_a_message in [false, true] {
+        let fake = Fake::start();
+        fake.cluster.set_response("SubmitRelease", &too_large);
+        if exceeds_a_message {
+            fake.cluster.set_error("SubmitRelease", tonic::Status::out_of_range("too long"));
+        }
+        let run = try_deploy(&fake, "web", "", &[]);
+        assert!(run.code == 1 && run.err.contains("weft node upgrade"), "{run:?}");
+        assert!(fake.state.lock().unwrap().services.is_empty());
+    }
+}
+
+#[test]
+fn such_a_stack_is_refused_before_anything_has_changed_if_its_files_show_that() {
+    let fake = Fake::start();
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("shop.yml");
+    let value = "x".repeat(100_000);
+    let service = |n| format!("s{n}: {{image: app, environment: [A={value}]}}");
+    let services = Vec::from_iter((0..4).map(service)).join(", ");
+    std::fs::write(&file, format!("services: {{{services}}}")).unwrap();
+    let run = weft(&fake.socket(), &["stack", "deploy", "-c", file.to_str().unwrap(), "shop"]);
+    assert!(run.code == 1 && run.err.contains("weft node upgrade"), "{run:?}");
+    assert_eq!(fake.cluster.calls("CreateNetwork") + fake.cluster.calls("SubmitRelease"), 0);
 }
 
 #[test]
@@ -65,18 +111,18 @@ fn a_moved_tag_is_reported_and_rolled_out_with_pull_policy_always() {
         change_service(&fake, |service| image(service).digest = digest("a"));
         let found = wire::ResolveServiceImageResponse { digest: digest(found), unresolved: false };
         fake.cluster.set_response("ResolveServiceImage", &found);
-        for options in [&["--dry-run"][..], &[]] {
-            let run = deploy(&fake, "web", keys, options);
+        let dry_run = deploy(&fake, "web", keys, &["--dry-run"]);
+        assert_eq!(dry_run.out.contains("image (newer content)"), rolled_out, "{dry_run:?}");
+        for run in [dry_run, deploy(&fake, "web", keys, &[])] {
             assert_eq!(run.err.contains("app:latest has moved"), reported, "{run:?}");
-            assert_eq!(run.out.contains("image (newer content)"), rolled_out, "{run:?}");
             assert_eq!(run.err.contains("up to date"), !reported && !rolled_out, "{run:?}");
         }
-        assert_eq!(fake.cluster.calls("UpdateService"), usize::from(rolled_out));
+        assert_eq!(submitted(&fake).resolve_image, rolled_out);
     }
 }
 
 #[test]
-fn a_renamed_service_stops_before_its_successor_gets_its_data() {
+fn a_dry_run_says_that_a_renamed_service_stops_before_its_successor_gets_its_data() {
     for (old, new, options, first) in [
         ("data:/d", "data:/e", &[][..], "stop service shop_db\n  it is no longer in the files"),
         ("/srv/db:/d", "/srv/db/:/d", &["--prune"], "remove service shop_db\n  it is no longer"),
@@ -85,13 +131,10 @@ fn a_renamed_service_stops_before_its_successor_gets_its_data() {
     ] {
         let fake = Fake::start();
         deploy(&fake, "db", &format!("volumes: ['{old}']"), &[]);
-        let run = deploy(&fake, "pg", &format!("volumes: ['{new}']"), options);
-        assert!(
-            run.out.starts_with(first) && run.out.ends_with("create service shop_pg\n"),
-            "{run:?}"
-        );
-        let running = fake.state.lock().unwrap().services.iter().filter(|it| !it.stopped).count();
-        assert_eq!(running, if first.starts_with("create") { 2 } else { 1 }, "{run:?}");
+        let options = [options, &["--dry-run"]].concat();
+        let out = deploy(&fake, "pg", &format!("volumes: ['{new}']"), &options).out;
+        assert!(out.starts_with(&format!("would {first}")), "{out}");
+        assert!(out.ends_with("would create service shop_pg\n"), "{out}");
     }
 }
 
@@ -106,7 +149,7 @@ fn a_renamed_service_keeps_running_if_its_successor_is_rejected() {
     );
     let run = try_deploy(&fake, "pg", "volumes: ['data:/d']", &[]);
     assert!(run.code == 1 && run.err.contains("--prune"), "{run:?}");
-    assert_eq!(fake.cluster.calls("StopService"), 0);
+    assert_eq!(fake.cluster.calls("SubmitRelease"), 1);
 }
 
 fn listed(source: &str, pending: bool, node_down: bool) -> wire::ListVolumesResponse {

@@ -4,18 +4,15 @@ use super::objects::{log_line, meta, node, tasks};
 use super::{Shared, State};
 use tonic::Status;
 use weft_client::fake::FakeCluster;
+use weft_proto::spec::ServiceSpec;
 use weft_proto::{NetworkId, ServiceId, wire};
 
 pub(super) fn register(fake: FakeCluster, state: &Shared) -> FakeCluster {
     fake.handles("CreateService", state.control(create_service))
         .handles("CreateStoppedService", state.control(create_stopped_service))
         .returns("CheckDeployment", &wire::CheckDeploymentResponse::default())
-        .returns("ListReleases", &wire::ListReleasesResponse::default())
-        // There is no leader to carry a release out, so the client writes the services itself.
-        .returns(
-            "SubmitRelease",
-            &wire::SubmitReleaseResponse { too_large: true, ..Default::default() },
-        )
+        .handles("ListReleases", state.control(list_releases))
+        .handles("SubmitRelease", state.control(submit_release))
         .handles("UpdateService", state.control(update_service))
         .handles("RemoveService", state.control(remove_service))
         .handles("StopService", state.control(stop_service))
@@ -120,6 +117,42 @@ fn update_service(
     let service = Some(service.clone());
     let moving = 0;
     Ok(wire::UpdateServiceResponse { service, moving, warnings: Vec::new(), image_refused: false })
+}
+
+/// Writes all services at once, and takes no other step.
+fn submit_release(
+    state: &mut State,
+    request: wire::SubmitReleaseRequest,
+) -> Result<wire::SubmitReleaseResponse, Status> {
+    let mut number = 0;
+    for spec in request.services.into_iter().filter_map(|sent| sent.spec) {
+        match state.services.iter_mut().find(|service| is_named(service, &spec.name)) {
+            Some(old) => {
+                let read = |spec: wire::ServiceSpec| ServiceSpec::try_from(spec).unwrap();
+                let before = read(old.spec.replace(spec.clone()).unwrap());
+                if read(spec).written_like(&before) == before {
+                    continue;
+                }
+            }
+            None => {
+                let request = wire::CreateServiceRequest { spec: Some(spec), ..Default::default() };
+                create_service(state, request)?;
+            }
+        }
+        number = 1;
+    }
+    Ok(wire::SubmitReleaseResponse { number, ..Default::default() })
+}
+
+/// Has no history, and says that any release has succeeded.
+fn list_releases(
+    _: &mut State,
+    request: wire::ListReleasesRequest,
+) -> Result<wire::ListReleasesResponse, Status> {
+    let (number, state) = (request.number, "succeeded".to_owned());
+    let release =
+        (number != 0).then(|| wire::ReleaseListing { number, state, ..Default::default() });
+    Ok(wire::ListReleasesResponse { releases: Vec::from_iter(release), ..Default::default() })
 }
 
 fn remove_service(

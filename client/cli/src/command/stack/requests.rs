@@ -1,7 +1,6 @@
 //! Requests that change one object of a stack. They are retried while there is no leader.
 
 use crate::cli_context::CliContext;
-use crate::output;
 use weft_client::{Client, Control, RequestError};
 use weft_proto::object::{Service, Volume};
 use weft_proto::spec::{Labels, SecretOrConfigKind};
@@ -109,65 +108,6 @@ impl Requests<'_> {
             SecretOrConfigKind::Config => self.client.send(&request, Control::update_config).await,
         };
         Ok(updated?.material.unwrap_or_default())
-    }
-
-    pub(super) async fn create_service(
-        &self,
-        spec: &wire::ServiceSpec,
-        stopped: bool,
-        force: bool,
-    ) -> anyhow::Result<Service> {
-        let request = wire::CreateServiceRequest {
-            spec: Some(spec.clone()),
-            request_id: self.context.request_id(),
-            force,
-        };
-        let create = |mut control: Control| {
-            let request = request.clone();
-            async move {
-                if stopped {
-                    control.create_stopped_service(request).await
-                } else {
-                    control.create_service(request).await
-                }
-            }
-        };
-        let created = self.client.retry(create).await?;
-        output::warnings(&created.warnings);
-        Ok(Service::try_from(created.service.unwrap_or_default())?)
-    }
-
-    /// Replaces the spec, unless the service has changed since `old` was read. With
-    /// `resolve_image`, the manager resolves the image's digest again.
-    pub(super) async fn update_service(
-        &self,
-        old: &Service,
-        spec: wire::ServiceSpec,
-        resolve_image: bool,
-        force: bool,
-    ) -> anyhow::Result<Service> {
-        let request = wire::UpdateServiceRequest {
-            target: old.id.to_string(),
-            version: old.meta.version,
-            spec: Some(spec),
-            request_id: self.context.request_id(),
-            resolve_image,
-            force,
-            ..wire::UpdateServiceRequest::default()
-        };
-        let created = self.client.send(&request, Control::update_service).await?;
-        output::warnings(&created.warnings);
-        Ok(Service::try_from(created.service.unwrap_or_default())?)
-    }
-
-    pub(super) async fn stop_service(&self, service: &Service) -> anyhow::Result<Service> {
-        let request = wire::StopServiceRequest {
-            target: service.id.to_string(),
-            request_id: self.context.request_id(),
-        };
-        Ok(Service::try_from(
-            self.client.send(&request, Control::stop_service).await?.service.unwrap_or_default(),
-        )?)
     }
 
     /// Removes a service, and returns warnings about the services that needed it.

@@ -27,15 +27,8 @@ pub(super) async fn run<'a>(
     if !args.take_over {
         obstacles.mistakes.extend(unfinished_moves(&cluster, stack));
     }
-    let mut deployment = Deployment {
-        requests,
-        cluster,
-        stack,
-        args,
-        force: false,
-        announced: BTreeSet::new(),
-        visited: BTreeSet::new(),
-    };
+    let mut deployment =
+        Deployment { requests, cluster, stack, args, force: false, announced: BTreeSet::new() };
     let mut verdict = deployment.ask_managers().await?;
     for _ in 1..ATTEMPTS {
         if verdict.errors.is_empty() {

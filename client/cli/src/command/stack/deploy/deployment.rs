@@ -9,7 +9,8 @@ use crate::{fetch, output};
 use anyhow::Context as _;
 use std::collections::BTreeSet;
 use weft_client::Client;
-use weft_proto::object::SecretOrConfig;
+use weft_deploy::plan::{ended_in_failure, is_repeated};
+use weft_proto::object::{SecretOrConfig, Service};
 use weft_proto::spec::{SecretOrConfigKind, stack_of};
 use weft_stack::{File, Network, Problems, Stack};
 
@@ -55,8 +56,6 @@ pub(super) struct Deployment<'a> {
     pub(super) force: bool,
     /// Changes that have been printed.
     pub(super) announced: BTreeSet<String>,
-    /// Services whose turn has come, by their names in the file. A retry does not run them again.
-    pub(super) visited: BTreeSet<&'a str>,
 }
 
 impl Deployment<'_> {
@@ -76,6 +75,21 @@ impl Deployment<'_> {
             self.announced.insert(text);
         }
         Ok(!self.args.dry_run)
+    }
+
+    /// Checks whether a service has failed and stays so, unless the deployment runs it again as
+    /// `docker compose up` would. Other jobs may be unsafe to repeat.
+    pub(super) async fn has_failed(
+        &self,
+        service: &weft_stack::Service,
+        old: &Service,
+    ) -> anyhow::Result<bool> {
+        if !is_repeated(old, service.awaited) {
+            return Ok(false);
+        }
+        // The counts do not tell a task that is starting from one that has failed.
+        let (tasks, _) = fetch::tasks(self.requests.client, old.id.as_str()).await?;
+        Ok(ended_in_failure(old, &Vec::from_iter(&tasks)))
     }
 
     pub(super) async fn networks(&mut self) -> anyhow::Result<()> {

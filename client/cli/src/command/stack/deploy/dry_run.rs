@@ -2,7 +2,7 @@
 //! comes before the first change.
 
 use crate::command::stack::deploy::deployment::Deployment;
-use crate::command::stack::deploy::order::Order;
+use crate::command::stack::deploy::order;
 use crate::command::stack::diff::{Cluster, ServiceChange};
 use std::collections::BTreeSet;
 use weft_proto::object::Service;
@@ -154,7 +154,7 @@ fn plan_services<'a>(stack: &'a Stack, cluster: &Cluster, prune: bool) -> Vec<Pl
             add("stop", old.spec.name.as_str(), None, Request::StopService(request));
         }
     }
-    for service in Order::new(stack, cluster).into_sequence() {
+    for service in order::sequence(stack, cluster) {
         let (name, place) = (&service.spec.name, Some(&service.place));
         let create = || {
             let spec = Some(cluster.created_spec(&service.spec));

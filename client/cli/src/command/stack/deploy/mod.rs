@@ -12,10 +12,8 @@ mod mistakes;
 mod moved_tags;
 mod order;
 mod owners;
-mod prune;
+mod preview;
 mod release;
-mod rollout;
-mod services;
 mod take_over;
 mod volumes;
 
@@ -23,8 +21,8 @@ pub(super) use args::DeployArgs;
 
 use crate::cli_context::CliContext;
 use crate::command::stack::deploy::deployment::{ATTEMPTS, Deployment};
+use crate::command::stack::deploy::preview::Preview;
 use crate::command::stack::deploy::release::{Beginning, Submitted};
-use crate::command::stack::deploy::rollout::Rollout;
 use crate::command::stack::deploy::take_over::TakeOver;
 use crate::command::stack::diff::Cluster;
 use crate::command::stack::kept_labels::KeptLabels;
@@ -33,7 +31,7 @@ use crate::command::stack::requests::Requests;
 use crate::command::stack::{binds, defaults, files, releases};
 use crate::convergence::release::{conclude, print_urls, watch};
 use crate::interrupt::Interrupt;
-use anyhow::ensure;
+use std::collections::BTreeMap;
 use weft_client::RequestError;
 use weft_proto::object::ReleaseState;
 use weft_proto::spec::SecretOrConfigKind;
@@ -62,6 +60,9 @@ pub(super) async fn run(context: &CliContext, args: DeployArgs) -> anyhow::Resul
     }
     let specs: Vec<_> = stack.services.iter().map(|service| &service.spec).collect();
     crate::fetch::check_variables_work(&client, &specs).await?;
+    if !args.dry_run {
+        release::check_size(&deployed, &stack)?;
+    }
     obstacles.mistakes.extend(mistakes::find(&deployed, &stack, &args));
     files::print_hints(&differences::hints(&deployed, &stack));
     let requests = Requests { context, client: &client };
@@ -128,19 +129,20 @@ async fn deploy(
         None => applied.await?,
     };
     match applied {
-        Applied::ByLeader(submitted) => {
+        Applied::Submitted(submitted) => {
             finish_release(&deployment, submitted, beginning.newest, placed).await
         }
-        Applied::ByClient(rollout) => {
-            finish_rollout(&deployment, rollout, would_build, placed).await
+        Applied::Previewed(preview) => {
+            finish_dry_run(&deployment, &preview, would_build, placed).await;
+            Ok(())
         }
     }
 }
 
-/// Who writes the services.
+/// What has become of the services.
 enum Applied {
-    ByLeader(Submitted),
-    ByClient(Rollout),
+    Submitted(Submitted),
+    Previewed(Preview),
 }
 
 async fn finish_release(
@@ -157,16 +159,17 @@ async fn finish_release(
     let moved = deployment.moved_tags(&submitted.pinned).await;
     let is_cancelled =
         listed.as_ref().and_then(weft_client::release::state) == Some(ReleaseState::Cancelled);
+    let services: BTreeMap<&str, &weft_stack::Service> =
+        stack.services.iter().map(|service| (service.spec.name.as_str(), service)).collect();
     // These are only hints, and must not hide how the release has ended.
     for (deployed, _) in crate::fetch::services(client, "").await.unwrap_or_default() {
-        let name = deployed.spec.name.as_str();
-        let Some(service) = stack.services.iter().find(|it| it.spec.name == name) else { continue };
+        let Some(service) = services.get(deployed.spec.name.as_str()) else { continue };
         files::print_hints(
             build::unbuilt_hint(service, &deployed)
                 .filter(|_| !args.no_build || deployed.spec.task.stored_image().is_none())
                 .as_slice(),
         );
-        files::print_hints(services::stopped_hint(&deployed).filter(|_| !is_cancelled).as_slice());
+        files::print_hints(release::stopped_hint(&deployed).filter(|_| !is_cancelled).as_slice());
     }
     let succeeded = listed
         .as_ref()
@@ -183,20 +186,19 @@ async fn finish_release(
     Ok(())
 }
 
-async fn finish_rollout(
+async fn finish_dry_run(
     deployment: &Deployment<'_>,
-    rollout: Rollout,
+    preview: &Preview,
     would_build: bool,
     placed: &Placed,
-) -> anyhow::Result<()> {
-    let Deployment { requests, stack, args, .. } = *deployment;
-    let moved = deployment.moved_tags(&rollout.pinned).await;
+) {
+    let stack = deployment.stack;
+    let moved = deployment.moved_tags(&preview.pinned).await;
     // A dry run cannot compare a directory that is a secret, but knows the files that it has lost.
     let has_changes = !deployment.announced.is_empty() || moved || !placed.removals.is_empty();
-    if !has_changes && !rollout.has_failed() {
+    if !has_changes {
         let is_secret = |kind| kind == SecretOrConfigKind::Secret;
-        let has_uncompared =
-            args.dry_run && stack.files.iter().any(|it| it.data.is_some() && is_secret(it.kind));
+        let has_uncompared = stack.files.iter().any(|it| it.data.is_some() && is_secret(it.kind));
         let unless = match (would_build, has_uncompared) {
             (true, true) => ", unless a build gives a new image or a secret has changed",
             (true, false) => ", unless a build gives a new image",
@@ -205,16 +207,7 @@ async fn finish_rollout(
         };
         eprintln!("weft: stack {} is up to date{unless}", stack.name);
     }
-    let unbuilt = rollout.unbuilt_hints(stack);
-    files::print_hints(&unbuilt);
-    // By then, the errors of pulls have pushed the hints off the screen.
-    let converged =
-        deployment.converge(rollout).await.inspect_err(|_| files::print_hints(&unbuilt));
-    if !args.dry_run {
-        binds::finish(requests, &args.stack, placed, converged.is_ok()).await;
-        deployment.leave_unused_volumes().await;
-    }
-    converged
+    files::print_hints(&preview.unbuilt_hints);
 }
 
 async fn apply_with_retries(
@@ -245,21 +238,11 @@ async fn apply(deployment: &mut Deployment<'_>, beginning: &Beginning) -> anyhow
     deployment.networks().await?;
     deployment.record_file_owners().await?;
     deployment.files().await?;
-    if !deployment.args.dry_run {
-        if let Some(submitted) = deployment.submit(beginning).await? {
-            return Ok(Applied::ByLeader(submitted));
-        }
-        let obstacle = "the stack is too large for a release";
-        ensure!(
-            deployment.args.canary.is_none(),
-            "{obstacle}, which --canary needs: deploy without it"
-        );
-        eprintln!("weft: {obstacle}, so this command updates the services itself: let it finish");
+    if deployment.args.dry_run {
+        deployment.preview().await.map(Applied::Previewed)
+    } else {
+        deployment.submit(beginning).await.map(Applied::Submitted)
     }
-    deployment.renew_logins().await?;
-    // Before the services, because new ones may need the same ports and data.
-    deployment.prune().await?;
-    deployment.services().await.map(Applied::ByClient)
 }
 
 fn is_overtaken(error: &anyhow::Error) -> bool {

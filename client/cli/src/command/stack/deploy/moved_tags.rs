@@ -69,6 +69,6 @@ fn was_rolled_back_from(service: &Service, digest: &str) -> bool {
 }
 
 /// Checks whether a registry decides which image is meant.
-pub(super) fn has_tag(image: &Image) -> bool {
+fn has_tag(image: &Image) -> bool {
     image.reference.digest().is_none() && image.pull != PullPolicy::Never
 }

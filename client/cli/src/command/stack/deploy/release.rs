@@ -1,17 +1,19 @@
 //! Submits the services of a stack as a release, which the leader rolls out.
 
 use crate::command::stack::deploy::deployment::Deployment;
-use crate::command::stack::deploy::services::{clear_digest, has_new_image, rolls_out_image};
 use crate::command::stack::diff::ServiceChange;
+use crate::fetch::{self, Deployed};
 use crate::output;
+use anyhow::anyhow;
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Stdio;
 use tokio::process::Command;
 use tokio::time::Instant;
 use weft_client::{Client, Control, release};
-use weft_proto::object::Service;
+use weft_proto::object::{Service, UpdateState};
 use weft_proto::spec::FailureAction;
-use weft_proto::wire;
+use weft_proto::{window, wire};
 use weft_stack::{Condition, Dependency, Stack};
 
 /// How things stood when the command began, before any build.
@@ -54,13 +56,72 @@ pub(super) struct Submitted {
     pub(super) pinned: Vec<Service>,
 }
 
+/// Refuses a stack that is certain to be too large for the cluster, before anything is built or changed.
+pub(super) fn check_size(deployed: &Deployed, stack: &Stack) -> anyhow::Result<()> {
+    let specs = stack.services.iter().map(|service| {
+        let old = deployed.service(&stack.name, &service.spec.name);
+        (&service.spec, old.map(|(old, _)| &old.spec))
+    });
+    if deployed.migration.is_some() && !window::may_fit_release(specs) {
+        return Err(too_large(deployed, stack));
+    }
+    Ok(())
+}
+
+fn too_large(deployed: &Deployed, stack: &Stack) -> anyhow::Error {
+    let name = &stack.name;
+    if deployed.migration.is_none() {
+        return anyhow!(
+            "no service was changed: stack {name} is too large for a release; split it into several \
+             stacks"
+        );
+    }
+    anyhow!(
+        "no service was changed: stack {name} is too large for a release until the cluster's upgrade \
+         is finalized; upgrade all nodes, with \"weft node upgrade\", and deploy again"
+    )
+}
+
+/// How the services of a stack depend on each other, by their names in the file.
+struct Dependencies<'a> {
+    /// Their names in the cluster.
+    names: BTreeMap<&'a str, &'a str>,
+    /// Those that others depend on, and whether any of those requires it.
+    required: BTreeMap<&'a str, bool>,
+}
+
+impl<'a> Dependencies<'a> {
+    fn of(stack: &'a Stack) -> Self {
+        let names = stack.services.iter().map(|it| (it.name.as_str(), it.spec.name.as_str()));
+        let mut required: BTreeMap<&str, bool> = BTreeMap::new();
+        for dependency in stack.services.iter().flat_map(|service| &service.after) {
+            *required.entry(dependency.service.as_str()).or_default() |= dependency.required;
+        }
+        Dependencies { names: names.collect(), required }
+    }
+
+    /// Checks whether others depend on a service, but all can do without it.
+    fn is_optional(&self, service: &weft_stack::Service) -> bool {
+        self.required.get(service.name.as_str()) == Some(&false)
+    }
+
+    fn submitted(&self, dependency: &Dependency) -> Option<wire::StepDependency> {
+        Some(wire::StepDependency {
+            service: (*self.names.get(dependency.service.as_str())?).to_owned(),
+            waits: dependency.condition != Condition::Started,
+            required: dependency.required,
+        })
+    }
+}
+
 impl Deployment<'_> {
-    /// Submits the release; `None` if the stack is too large for one.
-    pub(super) async fn submit(&self, beginning: &Beginning) -> anyhow::Result<Option<Submitted>> {
+    /// Submits the release.
+    pub(super) async fn submit(&self, beginning: &Beginning) -> anyhow::Result<Submitted> {
+        let dependencies = Dependencies::of(self.stack);
         let mut services = Vec::new();
         let mut pinned = Vec::new();
         for service in &self.stack.services {
-            let submitted = self.submitted(service).await?;
+            let submitted = self.submitted(service, &dependencies).await?;
             let old = self.cluster.existing(&service.spec.name);
             pinned.extend(old.filter(|_| submitted.keeps_digest).cloned());
             services.push(submitted);
@@ -79,19 +140,23 @@ impl Deployment<'_> {
             age_ms: beginning.at.elapsed().as_millis().try_into()?,
             request_id: self.requests.context.request_id(),
         };
-        let response = match self.requests.client.send(&request, Control::submit_release).await {
+        let client = self.requests.client;
+        let response = match client.send(&request, Control::submit_release).await {
             // It exceeds the size of a gRPC message.
-            Err(error) if error.code() == tonic::Code::OutOfRange => return Ok(None),
-            response => response?,
+            Err(error) if error.code() == tonic::Code::OutOfRange => None,
+            response => Some(response?).filter(|response| !response.too_large),
+        };
+        let Some(response) = response else {
+            return Err(too_large(&fetch::deployed(client).await?, self.stack));
         };
         output::warnings(&response.warnings);
-        let number = Some(response.number).filter(|number| *number != 0);
-        Ok((!response.too_large).then_some(Submitted { number, pinned }))
+        Ok(Submitted { number: Some(response.number).filter(|number| *number != 0), pinned })
     }
 
     async fn submitted(
         &self,
         service: &weft_stack::Service,
+        dependencies: &Dependencies<'_>,
     ) -> anyhow::Result<wire::SubmittedService> {
         let (old, is_retry) = match self.cluster.change(service) {
             ServiceChange::Create | ServiceChange::Replace(_) => (None, false),
@@ -110,32 +175,52 @@ impl Deployment<'_> {
         if resolve_image && old.is_some() {
             clear_digest(&mut spec);
         }
-        let dependents = self.stack.services.iter().flat_map(|other| &other.after);
-        let required: Vec<bool> =
-            dependents.filter(|it| it.service == service.name).map(|it| it.required).collect();
-        let is_optional = !required.is_empty() && !required.contains(&true);
+        let seen = self.cluster.existing(&service.spec.name);
         Ok(wire::SubmittedService {
             keeps_digest: has_digest(&spec) && !has_digest(&service.spec),
+            keeps_replicas: !service.states_replicas && spec.replicated.is_some(),
+            seen_version: Some(seen.map_or(0, |seen| seen.meta.version)),
             spec: Some(spec),
-            after: service.after.iter().filter_map(|it| self.dependency(it)).collect(),
+            after: service.after.iter().filter_map(|it| dependencies.submitted(it)).collect(),
             awaited: service.awaited,
             resolve_image,
-            stays_on_failure: is_optional
+            stays_on_failure: dependencies.is_optional(service)
                 || service.failure_action.is_some_and(|it| it != FailureAction::Rollback),
             monitor_ms: service.monitor.map(|it| it.as_millis().try_into()).transpose()?,
-        })
-    }
-
-    fn dependency(&self, dependency: &Dependency) -> Option<wire::StepDependency> {
-        let other = self.stack.services.iter().find(|other| other.name == dependency.service)?;
-        Some(wire::StepDependency {
-            service: other.spec.name.clone(),
-            waits: dependency.condition != Condition::Started,
-            required: dependency.required,
         })
     }
 }
 
 fn has_digest(spec: &wire::ServiceSpec) -> bool {
     spec.task.iter().flat_map(|task| &task.image).any(|image| !image.digest.is_empty())
+}
+
+/// Says that a deployment has not started a service which a user has stopped.
+pub(super) fn stopped_hint(service: &Service) -> Option<String> {
+    let name = &service.spec.name;
+    service.stopped.then(|| {
+        format!("service {name} stays stopped: start it with \"weft service start {name}\"")
+    })
+}
+
+/// Checks whether the last change of a service gave it its image.
+fn has_new_image(service: &Service) -> bool {
+    service.previous.as_ref().is_none_or(|previous| previous.task.image != service.spec.task.image)
+}
+
+/// Checks whether the paused update of a service changes its image. A rollback keeps its digest,
+/// because the tag may name the very image that it gets away from.
+fn rolls_out_image(service: &Service) -> bool {
+    let forward = service.update.as_ref().is_some_and(|update| update.state == UpdateState::Paused);
+    let previous = service.previous.as_ref().map(|previous| &previous.task.image);
+    forward && previous.is_some_and(|image| *image != service.spec.task.image)
+}
+
+/// Clears the digest, so that the manager resolves the image again.
+fn clear_digest(spec: &mut wire::ServiceSpec) {
+    let image = spec.task.as_mut().and_then(|task| task.image.as_mut());
+    if let Some(image) = image {
+        image.digest.clear();
+        image.processors.clear();
+    }
 }
