@@ -2,6 +2,7 @@
 //! so a client only submits and watches it.
 
 use crate::{Client, Control, RequestError};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::timeout;
 use weft_proto::object::{ReleaseState, StepState};
@@ -45,9 +46,9 @@ pub fn state(release: &wire::ReleaseListing) -> Option<ReleaseState> {
 
 /// Checks whether a release has written every service that it changes.
 pub fn is_applied(release: &wire::ReleaseListing) -> bool {
+    let changed: BTreeSet<&String> = release.changes.iter().map(|it| &it.service).collect();
     let is_pending = |step: &wire::StepListing| {
-        step.state.parse() == Ok(StepState::Pending)
-            && release.changes.iter().any(|change| change.service == step.service)
+        step.state.parse() == Ok(StepState::Pending) && changed.contains(&step.service)
     };
     state(release) == Some(ReleaseState::Running)
         && release.steps.iter().all(|step| !is_pending(step) && step.error.is_empty())

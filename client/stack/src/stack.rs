@@ -61,7 +61,8 @@ impl Stack {
 
     /// Returns the cluster names of the services that are in the files, but are not deployed.
     pub fn unselected(&self) -> impl Iterator<Item = &String> {
-        self.names.iter().filter(|name| self.services.iter().all(|it| it.spec.name != **name))
+        let selected: BTreeSet<&String> = self.services.iter().map(|it| &it.spec.name).collect();
+        self.names.iter().filter(move |name| !selected.contains(name))
     }
 
     /// Keeps only the `chosen` services, the jobs that they wait for, and their dependencies that do

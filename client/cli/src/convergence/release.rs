@@ -8,10 +8,15 @@ use crate::output;
 use crate::render::{self, time};
 use anyhow::bail;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 use weft_client::{Client, release};
 use weft_proto::object::{ReleaseState, StepAction, StepState};
 use weft_proto::{Name, wire};
+
+/// The least time between two polls, for each step of the release. A listing costs the leader time for
+/// every step, so watching a large release then costs it no more per second than watching a small one.
+const POLL_PER_STEP: Duration = Duration::from_millis(1);
 
 /// Describes `--detach` for the commands that [`watch`] a release.
 pub(crate) fn detach_help(flag: clap::Arg) -> clap::Arg {
@@ -71,6 +76,7 @@ async fn poll(
     let begun = Instant::now();
     let mut advanced = begun;
     let (mut states, mut most_done) = (Vec::new(), 0);
+    let mut least_interval = Duration::ZERO;
     while let Some(left) = args.timeout().checked_sub(advanced.elapsed()) {
         match timeout(left, release::get(client, stack.as_str(), number)).await {
             Ok(Ok(listed)) => {
@@ -83,6 +89,7 @@ async fn poll(
                 let done: u32 = listed.steps.iter().chain(&listed.undo).map(|it| it.done).sum();
                 let now: Vec<_> =
                     listed.steps.into_iter().chain(listed.undo).map(|it| it.state).collect();
+                least_interval = POLL_PER_STEP * u32::try_from(now.len())?;
                 // Monitoring ends by itself, and a timeout is for what may not.
                 let is_busy = listed.monitoring || listed.working && args.waits_for_work();
                 if now != states || done > most_done || is_busy {
@@ -97,7 +104,7 @@ async fn poll(
             Ok(Err(error)) => return Err(error.into()),
             Err(_) => break,
         }
-        sleep(poll_interval(begun)).await;
+        sleep(poll_interval(begun).max(least_interval)).await;
     }
     Ok(None)
 }
@@ -116,14 +123,12 @@ impl Screen<'_> {
     fn show(&mut self, listed: &wire::ReleaseListing) -> anyhow::Result<()> {
         let state = release::state(listed);
         let has_acted = |step: &&wire::StepListing| step.action.parse() != Ok(StepAction::Keep);
+        let changes: BTreeMap<&str, &[String]> =
+            listed.changes.iter().map(|it| (it.service.as_str(), it.keys.as_slice())).collect();
         for step in listed.steps.iter().filter(has_acted) {
-            let change = listed.changes.iter().find(|change| change.service == step.service);
-            let text = render::release::change(
-                &step.action,
-                &step.service,
-                change.map_or(&[], |it| &it.keys),
-            );
             if self.said.insert(step.service.clone()) {
+                let keys = changes.get(step.service.as_str()).copied().unwrap_or_default();
+                let text = render::release::change(&step.action, &step.service, keys);
                 self.above(|| output::text(&text))?;
             }
         }

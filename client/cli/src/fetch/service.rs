@@ -43,7 +43,7 @@ pub(crate) async fn services_in_use(
 /// What a deployment finds before it starts.
 #[derive(Debug, Default)]
 pub(crate) struct Deployed {
-    /// The services of all stacks that the user sees.
+    /// The services of all stacks that the user sees, ordered by name.
     pub(crate) services: Vec<(Service, Counts)>,
     /// `None` once the services have all of their kept labels.
     pub(crate) migration: Option<Migration>,
@@ -54,9 +54,18 @@ pub(crate) struct Deployed {
 impl Deployed {
     /// Returns the service of a stack with this name in the cluster.
     pub(crate) fn service(&self, stack: &str, name: &str) -> Option<&(Service, Counts)> {
-        let found = self.services.iter().find(|(service, _)| service.spec.name.as_str() == name);
+        let found = find_service(&self.services, name);
         found.filter(|(service, _)| weft_proto::spec::stack_of(&service.spec.labels) == Some(stack))
     }
+}
+
+/// Finds a service among those of [`Deployed`], which are ordered by name.
+pub(crate) fn find_service<'a>(
+    services: &'a [(Service, Counts)],
+    name: &str,
+) -> Option<&'a (Service, Counts)> {
+    let at = services.binary_search_by(|(service, _)| service.spec.name.as_str().cmp(name));
+    services.get(at.ok()?)
 }
 
 pub(crate) async fn deployed(client: &Client) -> anyhow::Result<Deployed> {
@@ -94,11 +103,10 @@ pub(crate) async fn check_variables_work(
 }
 
 fn read_deployed(listed: wire::ListServicesResponse) -> anyhow::Result<Deployed> {
-    Ok(Deployed {
-        migration: Migration::of_listing(&listed),
-        is_limited: !listed.stack.is_empty(),
-        services: with_counts(listed.services)?,
-    })
+    let (migration, is_limited) = (Migration::of_listing(&listed), !listed.stack.is_empty());
+    let mut services = with_counts(listed.services)?;
+    services.sort_by(|(one, _), (other, _)| one.spec.name.as_str().cmp(other.spec.name.as_str()));
+    Ok(Deployed { services, migration, is_limited })
 }
 
 async fn list(client: &Client, target: &str) -> Result<wire::ListServicesResponse, RequestError> {

@@ -1,5 +1,6 @@
 //! Decides what has to change in the cluster for a stack. Pure.
 
+use crate::fetch::find_service;
 use crate::render::service::Counts;
 use std::collections::{BTreeMap, BTreeSet};
 use weft_deploy::ownership::Declarations;
@@ -22,6 +23,7 @@ pub(super) struct Cluster {
     pub(super) files: Vec<SecretOrConfig>,
     /// Those of them for which the deployment has no data. Services keep their versions of these.
     pub(super) unsent: BTreeSet<SecretOrConfigId>,
+    /// Ordered by name.
     pub(super) services: Vec<(Service, Counts)>,
     /// The user sees only the objects of one stack.
     pub(super) is_limited: bool,
@@ -82,7 +84,7 @@ impl Cluster {
 
     /// Returns the existing service with this name in the cluster.
     pub(super) fn existing(&self, name: &str) -> Option<&Service> {
-        self.services.iter().map(|(old, _)| old).find(|old| old.spec.name.as_str() == name)
+        find_service(&self.services, name).map(|(old, _)| old)
     }
 
     /// Gives the services whose file names no number of replicas the one that they have. Returns hints.
@@ -121,9 +123,7 @@ impl Cluster {
 
     /// Compares a spec with that of the existing service.
     pub(super) fn service(&self, spec: &wire::ServiceSpec) -> ServiceChange<'_> {
-        let mut services = self.services.iter();
-        let same = |(old, _): &&(Service, Counts)| old.spec.name.as_str() == spec.name;
-        let Some((old, counts)) = services.find(same) else {
+        let Some((old, counts)) = find_service(&self.services, &spec.name) else {
             return ServiceChange::Create;
         };
         let new = self.complete_spec(spec, Some(old));

@@ -256,6 +256,7 @@ fn deployed(stack: &Stack) -> Cluster {
         };
         cluster.services.push((service, Counts::default()));
     }
+    cluster.services.sort_by_key(|(service, _)| service.spec.name.to_string());
     cluster
 }
 

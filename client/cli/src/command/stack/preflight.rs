@@ -2,7 +2,7 @@
 //! objects that differ from the file and cannot be changed. Pure.
 
 use crate::command::stack::diff::{Cluster, read};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use weft_proto::ServiceId;
 use weft_proto::object::{Service, Task};
@@ -80,15 +80,12 @@ impl Cluster {
         let mut refuse = |place: &Place, text: String| {
             problems.push(Problem { place: place.clone(), text });
         };
+        let existing = self.services.iter().map(|(other, _)| other);
+        let existing: BTreeMap<String, &Service> =
+            existing.map(|other| (other.spec.name.as_str().to_ascii_lowercase(), other)).collect();
         for service in &stack.services {
             let name = service.spec.name.as_str();
-            let name_conflicts =
-                |other: &Service| other.spec.name.as_str().eq_ignore_ascii_case(name);
-            let Some(other) =
-                self.services.iter().map(|(other, _)| other).find(|other| name_conflicts(other))
-            else {
-                continue;
-            };
+            let Some(other) = existing.get(&name.to_ascii_lowercase()) else { continue };
             let found = other.spec.name.as_str();
             match stack_of(&other.spec.labels) {
                 Some(owner) if owner == stack.name && found == name => {}

@@ -60,10 +60,9 @@ enum Dropped {
 
 fn dropped_routes(old: Vec<&ServiceSpec>, stack: &Stack, prune: bool) -> Option<Dropped> {
     let is_absent = |old: &&ServiceSpec| !stack.has(old.name.as_str());
-    let stays = |old: &&ServiceSpec| {
-        !(stack.services.iter().any(|it| it.spec.name == old.name.as_str())
-            || prune && is_absent(old))
-    };
+    let selected: BTreeSet<&str> = stack.services.iter().map(|it| it.spec.name.as_str()).collect();
+    let stays =
+        |old: &&ServiceSpec| !(selected.contains(old.name.as_str()) || prune && is_absent(old));
     let new = stack.services.iter().flat_map(|service| {
         hosts(&service.spec.labels.iter().map(|it| (it.key.clone(), it.value.clone())).collect())
     });
