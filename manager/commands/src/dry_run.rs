@@ -9,8 +9,8 @@ use crate::release::replaced_secrets;
 use crate::service::{data_check, foreign_writers, replica_volumes, update_order};
 use crate::volume::earlier_data;
 use crate::{lookup, network, secret_or_config, service};
-use std::collections::BTreeSet;
-use weft_core::allocator::{network_demand, shortage};
+use std::collections::{BTreeMap, BTreeSet};
+use weft_core::allocator::{least_demand, network_demand, shortage};
 use weft_core::caller::Scope;
 use weft_core::store;
 use weft_core::store::State;
@@ -31,9 +31,14 @@ pub struct DryRun {
     /// The deployment is checked as one without `--force`.
     is_unforced: bool,
     state: State,
+    /// The addresses that the services of `state` need on some networks. To sum them up for each service
+    /// would take quadratic time.
+    demands: Demands,
     scope: Scope,
     now: Timestamp,
 }
+
+type Demands = BTreeMap<NetworkId, u128>;
 
 impl DryRun {
     /// Starts from a state.
@@ -44,6 +49,7 @@ impl DryRun {
             sent: BTreeSet::new(),
             is_unforced: false,
             state,
+            demands: Demands::new(),
             scope,
             now,
         }
@@ -144,11 +150,44 @@ impl DryRun {
         let applied = store::apply(&self.state, self.state.index() + 1, &command);
         applied.result.map_err(|conflict| ErrorKind::FailedPrecondition.with(conflict.message))?;
         if let Some(service) = written {
-            check_addresses(&self.state, &applied.state, &service)?;
+            let demands = self.check_addresses(&applied.state, &service)?;
+            let old = self.state.service(service.id);
+            for attachment in old.iter().flat_map(|old| &old.spec.task.networks) {
+                self.demands.remove(&attachment.id);
+            }
+            self.demands.extend(demands);
             self.written.push(service);
+        } else {
+            self.demands.clear();
         }
         self.state = applied.state;
         Ok(())
+    }
+
+    /// Refuses a service that asks for more addresses than its networks have left or can grow by, and
+    /// otherwise returns what is needed on them `after` it is written. The copy of the state gets no tasks,
+    /// which in the real one take addresses between two requests.
+    fn check_addresses(&self, after: &State, service: &Service) -> Result<Demands, Rejection> {
+        let before = &self.state;
+        let mut demands = Demands::new();
+        for attachment in &service.spec.task.networks {
+            let Some(network) = after.network(attachment.id) else { continue };
+            let known = self.demands.get(&network.id).copied();
+            let so_far = known.unwrap_or_else(|| network_demand(before, network));
+            let old = before.service(service.id);
+            let old = old.filter(|old| old.spec.task.networks.iter().any(|it| it.id == network.id));
+            let others = so_far - old.map_or(0, |old| least_demand(before, old));
+            let needed = others + least_demand(after, service);
+            if let Some(short) = shortage(after, network, needed).filter(|_| needed > so_far) {
+                return Err(ErrorKind::ResourceExhausted.with(format!(
+                    "network {} has {} addresses, and its services would need {needed} for their \
+                     tasks and virtual IPs: {}",
+                    short.network, short.room, short.why
+                )));
+            }
+            demands.insert(network.id, needed);
+        }
+        Ok(demands)
     }
 
     /// Returns the changes of a request, and the service whose spec it writes.
@@ -261,22 +300,4 @@ pub fn written_spec(request: &Request) -> Option<&wire::ServiceSpec> {
         | Request::StopService(_)
         | Request::RemoveService(_) => None,
     }
-}
-
-/// Refuses a service that asks for more addresses than its networks have left or can grow by.
-/// The copy of the state gets no tasks, which in the real one take addresses between two requests.
-fn check_addresses(before: &State, after: &State, service: &Service) -> Result<(), Rejection> {
-    for attachment in &service.spec.task.networks {
-        let Some(network) = after.network(attachment.id) else { continue };
-        let needed = network_demand(after, network);
-        let short = shortage(after, network, needed);
-        if let Some(short) = short.filter(|_| needed > network_demand(before, network)) {
-            return Err(ErrorKind::ResourceExhausted.with(format!(
-                "network {} has {} addresses, and its services would need {needed} for their tasks \
-                 and virtual IPs: {}",
-                short.network, short.room, short.why
-            )));
-        }
-    }
-    Ok(())
 }

@@ -6,7 +6,7 @@ use crate::allocator::ipam::room;
 use crate::store::State;
 use std::borrow::Cow;
 use weft_proto::Name;
-use weft_proto::object::{Network, NodeState};
+use weft_proto::object::{Network, NodeState, Service};
 use weft_proto::spec::{EndpointMode, Mode, ServiceSpec};
 
 /// A demand for addresses that a network cannot meet.
@@ -37,19 +37,19 @@ pub fn shortage(state: &State, network: &Network, needed: u128) -> Option<Shorta
     None
 }
 
-/// Returns what all services on a network need at least. Jobs and stopped services count with their
-/// virtual IPs only, since tasks that have ended hold no address.
+/// Returns what all services on a network need at least.
 pub fn network_demand(state: &State, network: &Network) -> u128 {
-    state
-        .services_of_network(network.id)
-        .map(|service| {
-            if service.stopped || service.spec.mode.is_job() {
-                u128::from(service.spec.endpoint_mode == EndpointMode::Vip)
-            } else {
-                service_demand(state, &service.spec)
-            }
-        })
-        .sum()
+    state.services_of_network(network.id).map(|service| least_demand(state, service)).sum()
+}
+
+/// Returns what a service needs at least on each of its networks. Jobs and stopped services count with
+/// their virtual IPs only, since tasks that have ended hold no address.
+pub fn least_demand(state: &State, service: &Service) -> u128 {
+    if service.stopped || service.spec.mode.is_job() {
+        u128::from(service.spec.endpoint_mode == EndpointMode::Vip)
+    } else {
+        service_demand(state, &service.spec)
+    }
 }
 
 /// Returns what a service with this spec needs on each of its networks, for its tasks and its

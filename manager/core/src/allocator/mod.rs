@@ -19,7 +19,7 @@ mod growth_tests;
 #[cfg(test)]
 mod tests;
 
-pub use address_need::{Shortage, network_demand, service_demand, shortage};
+pub use address_need::{Shortage, least_demand, network_demand, service_demand, shortage};
 pub use growth::{Growth, GrowthError, MAX_ADDED_SUBNETS, check_growth};
 pub use ipam::{check_address, choose_subnet, choose_subnet6};
 pub use number::{choose_node_number, choose_vni, extra_slices};
