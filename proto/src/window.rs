@@ -126,6 +126,19 @@ pub fn storable_status(mut status: TaskStatus, is_finalized: bool) -> TaskStatus
     status
 }
 
+/// Returns false if 0.6.0 cannot store a release of these specs, each with that of its service so far. It
+/// needs room for the new spec, and for the earlier one and two errors in its automatic rollback.
+pub fn may_fit_release<'a>(
+    specs: impl Iterator<Item = (&'a wire::ServiceSpec, Option<&'a ServiceSpec>)>,
+) -> bool {
+    const ERRORS_BYTES: usize = 1 << 10;
+    let sizes = specs.map(|(new, old)| {
+        let new = prost::Message::encoded_len(new);
+        new + old.map_or(new, ServiceSpec::encoded_len) + ERRORS_BYTES
+    });
+    sizes.sum::<usize>() <= MAX_RELEASE_BYTES
+}
+
 /// A client of 0.6.0 has asked for a behavior that no longer exists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
@@ -230,6 +243,10 @@ const NEW_FIELDS: &[(&str, Uses)] = &[
     (
         "Material.rollouts",
         |object| matches!(object, Object::SecretOrConfig(it) if !it.rollouts.is_empty()),
+    ),
+    (
+        "ReleaseStep.keeps_replicas",
+        |object| matches!(object, Object::Release(it) if it.services.iter().any(|step| step.keeps_replicas)),
     ),
     ("ReleaseStep.keeps_versions", |object| {
         let keeps = |step: &ReleaseStep| !step.keeps_versions.is_empty();

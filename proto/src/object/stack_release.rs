@@ -72,7 +72,7 @@ pub struct ReleaseStep {
     pub goal: StepGoal,
     /// Its spec in this release, with the image's digest and the versions of secrets and configs.
     pub spec: ServiceSpec,
-    /// Its spec when the release started.
+    /// Its spec when the release started; until then, when that was submitted.
     pub before: Option<ServiceSpec>,
     /// Its ID. Before it is created, this only names the registry login that was sent for it.
     pub id: ServiceId,
@@ -82,6 +82,8 @@ pub struct ReleaseStep {
     pub awaited: bool,
     /// It keeps whichever digest the service has for the same tag when its turn comes.
     pub keeps_digest: bool,
+    /// The file sets no number of replicas. It keeps whichever the service has when its turn comes.
+    pub keeps_replicas: bool,
     /// The secrets and configs that were named without data. It keeps whichever versions of them are
     /// in use when its turn comes.
     pub keeps_versions: BTreeSet<SecretOrConfigId>,
@@ -311,6 +313,7 @@ impl ReleaseStep {
             after: Vec::new(),
             awaited: false,
             keeps_digest: false,
+            keeps_replicas: false,
             keeps_versions: BTreeSet::new(),
             rolls_back: false,
             monitor: Duration::ZERO,

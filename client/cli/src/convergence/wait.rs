@@ -134,22 +134,6 @@ pub(crate) async fn converge_forced(
     reach(context, client, args, service, Goal { started_run: true, ..Goal::of(service) }).await
 }
 
-/// Waits until a service that others depend on has converged, even if the user has detached. A job
-/// gets all the attempts of its restart policy, since it may be waiting for a database that way.
-///
-/// # Errors
-/// As with [`converge`].
-pub(crate) async fn dependency(
-    context: &CliContext,
-    client: &Client,
-    args: &WaitArgs,
-    service: &Service,
-) -> anyhow::Result<()> {
-    let goal =
-        Goal { patient: service.spec.mode.is_job(), is_dependency: true, ..Goal::of(service) };
-    reach(context, client, args, service, goal).await
-}
-
 async fn reach(
     context: &CliContext,
     client: &Client,

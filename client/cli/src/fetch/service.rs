@@ -6,7 +6,7 @@ use crate::render::task;
 use crate::render::task::{NodeNames, TaskRow};
 use std::collections::BTreeSet;
 use weft_client::in_use::InUse;
-use weft_client::{Client, RequestError};
+use weft_client::{Client, Control, RequestError};
 use weft_proto::migrate::Migration;
 use weft_proto::object::{Node, NodeState, Service, Task};
 use weft_proto::{NodeId, ServiceId, wire};
@@ -43,7 +43,7 @@ pub(crate) async fn services_in_use(
 /// What a deployment finds before it starts.
 #[derive(Debug, Default)]
 pub(crate) struct Deployed {
-    /// The services of all stacks that the user sees.
+    /// The services of all stacks that the user sees, ordered by name.
     pub(crate) services: Vec<(Service, Counts)>,
     /// `None` once the services have all of their kept labels.
     pub(crate) migration: Option<Migration>,
@@ -54,9 +54,18 @@ pub(crate) struct Deployed {
 impl Deployed {
     /// Returns the service of a stack with this name in the cluster.
     pub(crate) fn service(&self, stack: &str, name: &str) -> Option<&(Service, Counts)> {
-        let found = self.services.iter().find(|(service, _)| service.spec.name.as_str() == name);
+        let found = find_service(&self.services, name);
         found.filter(|(service, _)| weft_proto::spec::stack_of(&service.spec.labels) == Some(stack))
     }
+}
+
+/// Finds a service among those of [`Deployed`], which are ordered by name.
+pub(crate) fn find_service<'a>(
+    services: &'a [(Service, Counts)],
+    name: &str,
+) -> Option<&'a (Service, Counts)> {
+    let at = services.binary_search_by(|(service, _)| service.spec.name.as_str().cmp(name));
+    services.get(at.ok()?)
 }
 
 pub(crate) async fn deployed(client: &Client) -> anyhow::Result<Deployed> {
@@ -94,17 +103,16 @@ pub(crate) async fn check_variables_work(
 }
 
 fn read_deployed(listed: wire::ListServicesResponse) -> anyhow::Result<Deployed> {
-    Ok(Deployed {
-        migration: Migration::of_listing(&listed),
-        is_limited: !listed.stack.is_empty(),
-        services: with_counts(listed.services)?,
-    })
+    let (migration, is_limited) = (Migration::of_listing(&listed), !listed.stack.is_empty());
+    let mut services = with_counts(listed.services)?;
+    services.sort_by(|(one, _), (other, _)| one.spec.name.as_str().cmp(other.spec.name.as_str()));
+    Ok(Deployed { services, migration, is_limited })
 }
 
 async fn list(client: &Client, target: &str) -> Result<wire::ListServicesResponse, RequestError> {
     let request =
         wire::ListServicesRequest { target: target.to_owned(), read: client.read_options() };
-    let response = client.control().list_services(request).await?.into_inner();
+    let response = client.read(&request, Control::list_services).await?;
     client.report_revision(response.shown.as_ref());
     Ok(response)
 }
@@ -147,8 +155,7 @@ pub(crate) async fn programmed(
 ) -> anyhow::Result<wire::GetProgrammedResponse> {
     let request =
         wire::GetProgrammedRequest { service: target.to_owned(), read: client.read_options() };
-    let response = client.control().get_programmed(request).await.map_err(RequestError::from)?;
-    Ok(response.into_inner())
+    Ok(client.read(&request, Control::get_programmed).await?)
 }
 
 /// Fetches the tasks of a service, or of all with an empty target, with the names of nodes.
@@ -189,8 +196,7 @@ pub(crate) async fn tasks_and_nodes(client: &Client, target: &str) -> anyhow::Re
         read: client.read_options(),
         ..wire::ListTasksRequest::all()
     };
-    let mut response =
-        client.control().list_tasks(request).await.map_err(RequestError::from)?.into_inner();
+    let mut response = client.read(&request, Control::list_tasks).await?;
     client.report_revision(response.shown.as_ref());
     let tasks = response.read_tasks();
     let nodes: Result<Vec<_>, _> = response.nodes.into_iter().map(Node::try_from).collect();
@@ -210,9 +216,8 @@ pub(crate) async fn stopping_slots(
         read: client.read_options(),
         ..wire::ListTasksRequest::all()
     };
-    let mut response = match client.control().list_tasks(request).await.map_err(RequestError::from)
-    {
-        Ok(response) => response.into_inner(),
+    let mut response = match client.read(&request, Control::list_tasks).await {
+        Ok(response) => response,
         Err(error) if error.is_not_found() => return Ok((Vec::new(), None)),
         Err(error) => return Err(error.into()),
     };

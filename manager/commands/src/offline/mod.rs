@@ -11,7 +11,8 @@ use crate::http_routes::proxy_labels;
 use crate::lookup;
 use crate::offline::new_cluster::NewCluster;
 use crate::release::step_order::take_steps;
-use crate::service::warnings::release_warnings;
+use crate::service::dns_conflicts::DnsConflicts;
+use crate::service::warnings::of_written;
 use std::collections::BTreeMap;
 use weft_core::caller::Scope;
 use weft_core::store::State;
@@ -46,12 +47,13 @@ pub fn check(objects: &[Object<'_>]) -> Vec<Verdict> {
         }
     }
     refusals.extend(create_services(&mut cluster, services));
+    let mut dns = DnsConflicts::of(cluster.state());
     objects
         .iter()
         .enumerate()
         .map(|(at, object)| match refusals.get(&at) {
             Some(error) => Verdict::Refused(error.message_for_stack_file()),
-            None => final_verdict(&before, cluster.state(), object),
+            None => final_verdict(&before, cluster.state(), &mut dns, object),
         })
         .collect()
 }
@@ -79,13 +81,18 @@ fn create_services(
 }
 
 /// Judges an object that was created, now that all others are there.
-fn final_verdict(before: &State, after: &State, object: &Object<'_>) -> Verdict {
+fn final_verdict(
+    before: &State,
+    after: &State,
+    dns: &mut DnsConflicts<'_>,
+    object: &Object<'_>,
+) -> Verdict {
     let Object::Service(spec) = object else { return Verdict::Accepted(Vec::new()) };
     let Ok(service) = lookup::service(after, &Scope::Root, &spec.name) else {
         return Verdict::Accepted(Vec::new());
     };
     match proxy_labels::check(before, after, &Scope::Root, &service) {
-        Ok(()) => Verdict::Accepted(release_warnings(before, after, &Scope::Root, &[&service])),
+        Ok(()) => Verdict::Accepted(of_written(before, after, &Scope::Root, dns, &[&service])),
         Err(error) => Verdict::Refused(error.message_for_stack_file()),
     }
 }

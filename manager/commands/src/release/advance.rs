@@ -6,7 +6,7 @@ use crate::release::batch::Batch;
 use crate::release::error::ReleaseError;
 use crate::release::round::Round;
 use crate::release::verdict::Observed;
-use crate::release::{conclusion, probes, start, traffic};
+use crate::release::{conclusion, meanwhile, probes, start, traffic};
 use std::collections::BTreeSet;
 use weft_core::store::{State, release_update};
 use weft_core::transaction::Decision;
@@ -53,7 +53,8 @@ impl Round<'_> {
             return self.close(end);
         }
         if !self.release.started {
-            let started = start::started(self.state, &self.release);
+            let mut started = start::started(self.state, &self.release);
+            meanwhile::check_queue(self.state, &self.release, &mut started);
             if !start::fits(self.state, &started) {
                 self.release.reason = ReleaseError::TooLarge(started.stack).to_string();
                 return self.close(ReleaseState::Paused);

@@ -15,6 +15,7 @@ mod error_rate;
 pub mod history;
 mod judging;
 pub mod listing;
+mod meanwhile;
 pub mod members;
 mod new_volumes;
 mod pacing;

@@ -101,6 +101,7 @@ pub(crate) fn add_queries(
             queries.entry(node).or_default().services.push(step.spec.name.to_string());
         }
         let count = match step.baseline {
+            _ if !release.started => continue,
             _ if is_in_doubt => PROBES_IN_DOUBT,
             // It may hold for days.
             _ if release.state == ReleaseState::Canary => continue,

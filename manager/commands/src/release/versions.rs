@@ -186,7 +186,9 @@ impl WayBack<'_> {
             }
         };
         let mut changes = Vec::new();
-        for release in self.history.releases.iter().filter(|it| it.number > self.target) {
+        for release in
+            self.history.releases.iter().filter(|it| it.started && it.number > self.target)
+        {
             let cause = match release.kind {
                 ReleaseKind::Deploy => Cause::Deployment,
                 ReleaseKind::Rollback => Cause::Rollback,

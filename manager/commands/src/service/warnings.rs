@@ -35,9 +35,21 @@ pub(crate) fn release_warnings(
     written: &[&Service],
 ) -> Vec<String> {
     let mut all = dependents::warnings(Some(before), Some(after), scope, None);
-    let mut dns = DnsConflicts::of(after);
+    all.extend(of_written(before, after, scope, &mut DnsConflicts::of(after), written));
+    all
+}
+
+/// Returns those of them that concern the written services themselves. `dns` is for `after`.
+pub(crate) fn of_written(
+    before: &State,
+    after: &State,
+    scope: &Scope,
+    dns: &mut DnsConflicts<'_>,
+    written: &[&Service],
+) -> Vec<String> {
+    let mut all = Vec::new();
     for service in written {
-        all.extend(of_service(after, scope, &mut dns, service));
+        all.extend(of_service(after, scope, dns, service));
         all.extend(data_check::warnings(before, after, service));
     }
     all.extend(image_volumes::warnings_of_all(before, written));

@@ -24,7 +24,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use weft_core::store::State;
 use weft_deploy::progress::{self, Goal, Progress};
-use weft_proto::object::{ReleaseStep, StackRelease, StepGoal, StepState};
+use weft_proto::object::{ReleaseStep, StepGoal, StepState};
 use weft_proto::time::Timestamp;
 use weft_proto::{NodeId, TaskId, wire};
 
@@ -61,17 +61,7 @@ pub(super) enum Verdict {
     },
 }
 
-/// Judges a step that has been taken.
-pub(super) fn judge(
-    state: &State,
-    release: &StackRelease,
-    step: &ReleaseStep,
-    seen: &Observed,
-) -> (Verdict, Progress) {
-    judge_in(&Overview::of(state, release), step, seen)
-}
-
-/// The same for one of many steps, which share the `overview`.
+/// Judges a step that has been taken. All steps of a release share the `overview`.
 pub(super) fn judge_in(
     overview: &Overview<'_>,
     step: &ReleaseStep,

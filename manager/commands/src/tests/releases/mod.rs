@@ -5,6 +5,7 @@ mod data;
 mod foreign_work;
 mod history;
 mod large_stacks;
+mod meanwhile;
 mod new_volumes;
 mod outcomes;
 mod pacing;
