@@ -395,7 +395,8 @@ impl Liveness {
                 (NodeCondition::ManagerUnreachable, out_of_raft.contains(&node.id)),
                 (NodeCondition::ClockSkew, skewed.contains(&node.id)),
                 (NodeCondition::StartsFailing, failing.contains(&node.id)),
-                (NodeCondition::OutOfSync, out_of_sync.contains(&node.id)),
+                // A manager of the previous release would drop it, and so get another state.
+                (NodeCondition::OutOfSync, state.is_finalized() && out_of_sync.contains(&node.id)),
             ];
             observed.extend(inferred.into_iter().filter_map(|(it, holds)| holds.then_some(it)));
             let conditions = timers.next(node, &observed, now, at);
