@@ -1,10 +1,14 @@
 //! Other commands change a service while its step, or the whole release, waits.
 
 use crate::error_kind::ErrorKind;
+use crate::release::requests::NewRelease;
+use crate::release::verdict::Observed;
 use crate::tests::releases::stack::{migrating, plain, refused, request};
 use crate::tests::world::World;
 use weft_core::caller::Scope;
 use weft_core::fixture;
+use weft_proto::command::Change;
+use weft_proto::object::StackRelease;
 use weft_proto::spec::{FailureAction, Mode};
 use weft_proto::wire;
 
@@ -165,6 +169,80 @@ fn a_service_may_roll_an_earlier_update_back_by_itself() {
     });
     assert_eq!(world.deploy(migrating("v2 8 0", "v2")), "succeeded");
     assert_eq!(world.running(), "web:v2");
+}
+
+/// Returns a world in which `web` has gone back by itself while its step waits, and the release's number.
+fn after_its_own_rollback() -> (World, u64) {
+    let mut world = World::with(migrating("v1 1 0", "v1"));
+    world.update_service("web", |spec| {
+        spec.task.command.push("missing".to_owned());
+        spec.update.failure_action = FailureAction::Rollback;
+    });
+    let mut services = migrating("v2 20 0", "v2");
+    let web = services.pop().unwrap();
+    services.push(unscaled(web));
+    let number = world.submit(request(services)).unwrap();
+    world.pass(12);
+    assert!(world.service_named("web").update.is_some_and(|it| it.automatic));
+    (world, number)
+}
+
+#[test]
+fn a_service_that_has_gone_back_by_itself_may_be_scaled() {
+    let (mut world, number) = after_its_own_rollback();
+    world.scale_web(2);
+    assert_eq!(world.outcome(number), "succeeded");
+    assert_eq!(world.running(), "web:v2 web:v2");
+}
+
+#[test]
+fn a_new_label_of_a_service_that_has_gone_back_by_itself_is_not_overwritten() {
+    let (mut world, number) = after_its_own_rollback();
+    world.update_service("web", |spec| _ = spec.labels.insert("team".to_owned(), "a".to_owned()));
+    assert_ne!(world.outcome(number), "succeeded");
+    world.assert_step_failed(number, "web", "another command has changed it");
+}
+
+#[test]
+fn a_release_knows_what_those_ahead_have_done_although_its_queue_is_longer_than_the_history() {
+    let mut world = during_a_migration(|web| web);
+    world.configure(wire::UpdateClusterRequest { release_history: Some(2), ..Default::default() });
+    for name in ["api", "mail", "search"] {
+        world.submit(request(vec![plain(name, "v1")])).unwrap();
+    }
+    let number = world.submit(request(vec![plain("web", "v3")])).unwrap();
+    assert_eq!(world.outcome(number), "succeeded");
+    assert_eq!(world.running(), "api:v1 mail:v1 search:v1 web:v3");
+    world.pass(2);
+    assert_eq!(world.history().len(), 2);
+}
+
+#[test]
+fn a_rollback_that_an_older_manager_has_stored_finds_a_service_that_was_once_created_anew() {
+    let mut world = World::with(vec![plain("db", "v1"), plain("web", "v1")]);
+    let first_id = world.service_named("web").id;
+    world.remove_web();
+    world.pass(5);
+    assert_eq!(world.deploy(vec![plain("db", "v1"), plain("web", "v2")]), "succeeded");
+
+    let (view, now) = (world.view(), world.now());
+    let new = NewRelease::read(&view, &Scope::Root, "shop", "", "", now).unwrap();
+    let to_first = wire::RollbackStackRequest { to: 1, ..Default::default() };
+    let new_id = || world.outside.number().into();
+    let decision = new.roll_back(&view, &to_first, &Observed::at(now, None), &new_id);
+    let number = world.commit(decision).unwrap().number;
+    // 0.6.0 records no specs, and takes the IDs from the release to which it returns.
+    let mut stored = StackRelease::clone(world.view().open_releases("shop")[0]);
+    stored.services.update_all(|step| {
+        step.before = None;
+        if step.spec.name.as_str() == "web" {
+            step.id = first_id;
+        }
+    });
+    world.write(vec![Change::update(stored)]);
+
+    assert_eq!(world.outcome(number), "succeeded");
+    assert_eq!(world.running(), "db:v1 web:v1");
 }
 
 #[test]
