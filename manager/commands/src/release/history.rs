@@ -185,9 +185,22 @@ impl History {
         stored().filter(move |it| {
             let is_read =
                 it.state == ReleaseState::Succeeded || now.since(it.meta.updated_at) > OUTCOME_KEPT;
-            it.state.has_ended() && is_read && !kept.contains(&it.number)
+            // The start of a release must tell what those ahead have done from other changes.
+            let is_needed = || {
+                let mut waiting = stored().filter(|next| next.state == ReleaseState::Waiting);
+                waiting.any(|next| was_ahead(it, next))
+            };
+            it.state.has_ended() && is_read && !kept.contains(&it.number) && !is_needed()
         })
     }
+}
+
+/// Checks whether a release may have taken steps since a `waiting` one was stored.
+pub(super) fn was_ahead(release: &StackRelease, waiting: &StackRelease) -> bool {
+    // The version moves on when a secret is replaced, and the clock may be set back, so either will do.
+    release.started
+        && (release.meta.version > waiting.meta.version
+            || release.meta.updated_at >= waiting.meta.created_at)
 }
 
 /// Gives the step of a manual change the state that its service has now.

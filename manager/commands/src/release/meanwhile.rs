@@ -5,7 +5,7 @@
 //! these compares the service with what the one before has found.
 
 use crate::error::ApiError;
-use crate::release::history::{History, fail};
+use crate::release::history::{History, fail, was_ahead};
 use crate::release::{members, step_tasks};
 use weft_core::orchestrator;
 use weft_core::secret_or_config::{set_versions, version_of};
@@ -55,19 +55,18 @@ pub(super) fn record(state: &State, waiting: &mut StackRelease) {
 pub(super) fn check_queue(state: &State, waiting: &StackRelease, started: &mut StackRelease) {
     let mut earlier = state.releases_of(waiting.stack.as_str());
     earlier.retain(|it| it.started);
-    // The version moves on when a secret is replaced, and the clock may be set back, so either will do.
-    let ahead = earlier.iter().filter(|it| {
-        it.meta.version > waiting.meta.version || it.meta.updated_at >= waiting.meta.created_at
-    });
-    let ahead: Vec<_> = ahead.collect();
+    let ahead: Vec<_> = earlier.iter().filter(|it| was_ahead(it, waiting)).collect();
     started.services.update_all(|step| {
         let name = step.spec.name.clone();
         let service = members::named(state, &waiting.stack, &name);
         let turn = Turn { step, service, goes_back: waiting.goes_back() };
+        let is_new = service.is_some_and(|it| it.meta.created_at > waiting.meta.created_at);
+        // A rollback of 0.6.0 has the IDs that the services had in its target.
+        let has_known = |found: &ReleaseStep| turn.has_id_of(found) || turn.goes_back && !is_new;
         let conflict = match waiting.services.named(&name) {
             _ if turn.overwrites_nothing() => None,
             // It was stored before the upgrade was finalized.
-            Some(found) if found.before.is_none() && turn.has_id_of(found) => None,
+            Some(found) if found.before.is_none() && has_known(found) => None,
             Some(found) => {
                 let steps = ahead.iter().flat_map(|it| [&it.services, &it.undo]);
                 let taken: Vec<_> =
@@ -82,7 +81,6 @@ pub(super) fn check_queue(state: &State, waiting: &StackRelease, started: &mut S
             }
             // The author cannot have meant to remove a service that did not exist yet.
             None => {
-                let is_new = service.is_some_and(|it| it.meta.created_at > waiting.meta.created_at);
                 let mut steps = earlier.iter().filter_map(|it| it.step(&name));
                 (is_new && !steps.any(|it| turn.has_id_of(it))).then(|| CREATED.to_owned())
             }
@@ -174,7 +172,7 @@ impl Turn<'_> {
 
     fn is_as_found_by(&self, found: &ReleaseStep) -> bool {
         let Some(before) = &found.before else { return self.service.is_none() };
-        self.has_id_of(found) && (self.has(before) || self.has_gone_back_by_itself(found))
+        self.has_id_of(found) && (self.has(before) || self.has_gone_back_by_itself(found, before))
     }
 
     fn is_as_left_by(&self, taken: &ReleaseStep) -> bool {
@@ -189,17 +187,25 @@ impl Turn<'_> {
         self.has_id_of(taken)
             && (self.has(&written)
                 || taken.before.as_ref().is_some_and(has_returned)
-                || self.has_gone_back_by_itself(taken))
+                || self.has_gone_back_by_itself(taken, &written))
     }
 
     fn has_id_of(&self, step: &ReleaseStep) -> bool {
         self.service.is_some_and(|service| service.id == step.id)
     }
 
-    /// Checks whether an update that `step` has found unfinished was rolled back automatically.
-    fn has_gone_back_by_itself(&self, step: &ReleaseStep) -> bool {
-        let update = self.service.and_then(|service| service.update.as_ref());
-        step.unproven_before && update.is_some_and(|it| it.automatic && !it.superseded)
+    /// Checks whether an update that `step` has found unfinished was rolled back automatically, from the
+    /// `failed` spec.
+    fn has_gone_back_by_itself(&self, step: &ReleaseStep, failed: &ServiceSpec) -> bool {
+        let Some(service) = self.service.filter(|_| step.unproven_before) else { return false };
+        // Such a rollback leaves no previous spec, and only a change of what it restores stores one again.
+        let is_only_scaled = || {
+            service.previous.is_none() && self.has(&orchestrator::restored(failed, &service.spec))
+        };
+        service
+            .update
+            .as_ref()
+            .is_some_and(|it| it.automatic && (!it.superseded || is_only_scaled()))
     }
 
     /// Checks whether the service has a spec, apart from what has its own rules or is kept by the step.
