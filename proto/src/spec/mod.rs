@@ -25,6 +25,7 @@ mod offline_start;
 mod placement;
 mod prefer;
 mod retention;
+mod rollback;
 mod secret_or_config;
 pub mod secret_variable;
 mod service;

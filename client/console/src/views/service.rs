@@ -10,8 +10,7 @@ use weft_client::in_use::InUse;
 use weft_client::settings::NetworkNames;
 use weft_client::{STALE, settings};
 use weft_proto::convert::SharedTask;
-use weft_proto::label::KnownLabel;
-use weft_proto::spec::{Constraint, FileRef, ServiceSpec, secret_variable};
+use weft_proto::spec::{FileRef, ServiceSpec, secret_variable};
 use weft_proto::wire;
 
 #[derive(Debug, Serialize)]
@@ -98,7 +97,7 @@ fn describe(
     let current = settings_of(&spec, networks);
     let previous = service.previous.map(ServiceSpec::try_from).transpose()?;
     let rollback = previous.map(|previous| {
-        let restored = rollback_target(&spec, previous);
+        let restored = spec.rollback_target(&previous);
         Rollback {
             replaces_tasks: restored.task != spec.task,
             changes: changes(&current, &settings_of(&restored, networks)),
@@ -120,25 +119,6 @@ fn describe(
         in_use: in_use.program_note().into_iter().chain(in_use.version_notes()).collect(),
         secret_variables: variables.map(variable).collect(),
     })
-}
-
-/// As managers do, keeps the number of replicas and the update settings, and does not bring back the
-/// constraint of a take-over.
-fn rollback_target(spec: &ServiceSpec, previous: ServiceSpec) -> ServiceSpec {
-    let mut restored =
-        ServiceSpec { mode: spec.mode, update: spec.update, rollback: spec.rollback, ..previous };
-    if take_over_constraint(spec).is_none() {
-        if let Some(added) = take_over_constraint(&restored) {
-            restored.task.constraints.retain(|constraint| *constraint != added);
-        }
-        restored.labels.remove(KnownLabel::TakeOverConstraint.key());
-    }
-    restored
-}
-
-fn take_over_constraint(spec: &ServiceSpec) -> Option<Constraint> {
-    let added: Constraint = spec.labels.get(KnownLabel::TakeOverConstraint.key())?.parse().ok()?;
-    spec.task.constraints.contains(&added).then_some(added)
 }
 
 fn variable(file: &FileRef) -> SecretVariable {

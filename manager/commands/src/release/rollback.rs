@@ -112,7 +112,7 @@ pub fn release(
         };
         let spec = old.content().filter(|_| exists || goal == StepGoal::Deploy)?;
         Some(if is_good(target) {
-            returning(state, old, goal, &orchestrator::without_take_over_constraint(spec))
+            returning(state, old, goal, &spec.without_take_over_constraint())
         } else {
             let step = returning(state, old, goal, spec);
             ReleaseStep { monitor: old.monitor.max(step.monitor), ..step }
