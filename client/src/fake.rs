@@ -131,7 +131,7 @@ impl FakeCluster {
         Server::builder().add_routes(self.routes()).serve_with_incoming(incoming).await.unwrap();
     }
 
-    fn routes(&self) -> Routes {
+    pub(crate) fn routes(&self) -> Routes {
         let fake = self.clone();
         Router::new().fallback(move |request| fake.clone().respond(request)).into()
     }

@@ -10,6 +10,8 @@ pub mod contexts;
 pub mod drain;
 pub mod env;
 mod error;
+#[cfg(test)]
+mod failover_tests;
 #[cfg(feature = "test-util")]
 pub mod fake;
 #[doc(hidden)]
