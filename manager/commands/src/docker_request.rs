@@ -59,7 +59,7 @@ pub(crate) fn rolled_back(
     json: &wire::DockerJson,
 ) -> Result<(), ApiError> {
     service.docker = Some(request(json, Some(old))?);
-    if orchestrator::restored(&old.spec, &service.spec) == old.spec {
+    if old.spec.restored(&service.spec) == old.spec {
         // It has undone nothing that Weft's own rollback would, which therefore keeps its target.
         service.previous.clone_from(&old.previous);
     }

@@ -7,7 +7,6 @@
 use crate::error::ApiError;
 use crate::release::history::{History, fail, was_ahead};
 use crate::release::{members, step_tasks};
-use weft_core::orchestrator;
 use weft_core::secret_or_config::{set_versions, version_of};
 use weft_core::store::State;
 use weft_proto::object::{
@@ -181,9 +180,8 @@ impl Turn<'_> {
         }
         let written = members::written_spec(taken);
         // A service that goes back by itself keeps its new update settings.
-        let has_returned = |before: &ServiceSpec| {
-            self.has(before) || self.has(&orchestrator::restored(&written, before))
-        };
+        let has_returned =
+            |before: &ServiceSpec| self.has(before) || self.has(&written.restored(before));
         self.has_id_of(taken)
             && (self.has(&written)
                 || taken.before.as_ref().is_some_and(has_returned)
@@ -199,9 +197,8 @@ impl Turn<'_> {
     fn has_gone_back_by_itself(&self, step: &ReleaseStep, failed: &ServiceSpec) -> bool {
         let Some(service) = self.service.filter(|_| step.unproven_before) else { return false };
         // Such a rollback leaves no previous spec, and only a change of what it restores stores one again.
-        let is_only_scaled = || {
-            service.previous.is_none() && self.has(&orchestrator::restored(failed, &service.spec))
-        };
+        let is_only_scaled =
+            || service.previous.is_none() && self.has(&failed.restored(&service.spec));
         service
             .update
             .as_ref()

@@ -250,7 +250,7 @@ fn risk(state: &State, release: &StackRelease, step: &ReleaseStep) -> Option<Str
     let is_own = |spec: &ServiceSpec| {
         let written = members::written_spec(step);
         // A service that goes back by itself keeps its new update settings.
-        let returned = step.before.as_ref().map(|before| orchestrator::restored(&written, before));
+        let returned = step.before.as_ref().map(|before| written.restored(before));
         [&*written]
             .into_iter()
             .chain(&step.before)

@@ -68,7 +68,7 @@ pub use replacement_order::{
     exclusive_data_of_service, overlap_obstacle_of_service, overlap_obstacle_of_update,
 };
 pub use replica_count::{Count, absent_participants, count, running_tasks};
-pub use rollback::{data_obstacle, is_there, restored, without_take_over_constraint};
+pub use rollback::{data_obstacle, is_there};
 pub use rolling_update::{failed_update, failure_reason};
 pub use run_timeout::timeout_of_runs;
 pub use spec_change::{

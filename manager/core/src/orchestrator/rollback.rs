@@ -4,38 +4,9 @@ use crate::orchestrator::spec_change::with_stored_spec;
 use crate::store::State;
 use crate::{admission, volumes};
 use weft_proto::NetworkId;
-use weft_proto::label::KnownLabel;
 use weft_proto::object::{Service, UpdateState, UpdateStatus};
-use weft_proto::spec::{Constraint, EndpointMode, NetworkRef, Port, ServiceSpec};
+use weft_proto::spec::{EndpointMode, NetworkRef, Port, ServiceSpec};
 use weft_proto::time::Timestamp;
-
-/// Returns the previous spec with the current replica count and update settings. These are not
-/// rolled back, since a user changed them deliberately.
-pub fn restored(present: &ServiceSpec, previous: &ServiceSpec) -> ServiceSpec {
-    ServiceSpec {
-        mode: present.mode,
-        update: present.update,
-        rollback: present.rollback,
-        ..previous.clone()
-    }
-}
-
-/// Returns the constraint by which a take-over holds a service on the node of its data, if it still does.
-pub(super) fn take_over_constraint(spec: &ServiceSpec) -> Option<Constraint> {
-    let added: Constraint = spec.labels.get(KnownLabel::TakeOverConstraint.key())?.parse().ok()?;
-    spec.task.constraints.contains(&added).then_some(added)
-}
-
-/// Returns a spec without that constraint. Once its tasks have run, their data places a service, and may
-/// have moved since.
-pub fn without_take_over_constraint(spec: &ServiceSpec) -> ServiceSpec {
-    let mut spec = spec.clone();
-    if let Some(added) = take_over_constraint(&spec) {
-        spec.task.constraints.retain(|constraint| *constraint != added);
-    }
-    spec.labels.remove(KnownLabel::TakeOverConstraint.key());
-    spec
-}
 
 /// Returns false if a network was removed.
 pub fn is_there(state: &State, network: NetworkId) -> bool {
@@ -67,7 +38,7 @@ pub(super) fn automatic(
     let before_restart = restart_from.map(|count| service.spec.with_force_update(count));
     let previous =
         before_restart.as_ref().or(service.fallback_spec()).ok_or("there is no previous spec")?;
-    let spec = admission::automatic_rollback(state, service, restored(&service.spec, previous))
+    let spec = admission::automatic_rollback(state, service, service.spec.restored(previous))
         .map_err(|refusal| {
             let what = refusal.subject();
             let what = what.trim_end_matches(',');

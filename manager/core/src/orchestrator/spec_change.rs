@@ -2,8 +2,7 @@
 //! from it. The leader fills in the times.
 
 use crate::admission::Admitted;
-use crate::orchestrator::rollback::{take_over_constraint, without_take_over_constraint};
-use crate::orchestrator::{job_slots, restored};
+use crate::orchestrator::job_slots;
 use crate::secret_or_config::{set_versions, version_of};
 use crate::store::State;
 use std::collections::BTreeMap;
@@ -158,7 +157,7 @@ pub fn supersede_update(service: &mut Service) {
 /// [`UpdateStatus::restart_from`] for the update that this starts or resumes.
 fn set_previous(service: &mut Service, spec: &ServiceSpec) -> Option<u64> {
     // The number of replicas is not part of a rollback.
-    let content = restored(&service.spec, spec);
+    let content = service.spec.restored(spec);
     if content == service.spec {
         return service.restart_from();
     }
@@ -185,7 +184,7 @@ fn set_previous(service: &mut Service, spec: &ServiceSpec) -> Option<u64> {
 }
 
 fn differs_only_in_versions(one: &ServiceSpec, other: &ServiceSpec) -> bool {
-    let mut one = restored(other, one);
+    let mut one = other.restored(one);
     set_versions(&mut one, |file| version_of(&other.task, file.secret_or_config));
     one == *other
 }
@@ -232,12 +231,7 @@ pub fn rollback_target(old: &Service) -> Result<ServiceSpec, NoPrevious> {
         };
         return Err(NoPrevious(reason));
     };
-    let target = restored(&old.spec, previous);
-    // While the service has that constraint, nothing else may keep it with its data yet.
-    if take_over_constraint(&old.spec).is_some() {
-        return Ok(target);
-    }
-    Ok(without_take_over_constraint(&target))
+    Ok(old.spec.rollback_target(previous))
 }
 
 /// Returns the service with a rollback to its [`rollback_target`] started.
