@@ -79,6 +79,25 @@ fn a_global_job_does_not_wait_for_a_node_that_is_down() {
 }
 
 #[test]
+fn a_global_job_whose_nodes_are_all_down_fails_a_release_only_if_it_has_yet_to_run() {
+    let stack = |job, web| {
+        let prepare = service("prepare", job, |spec| {
+            spec.mode = Mode::GlobalJob;
+            spec.task.restart.condition = RestartCondition::None;
+            spec.task.constraints = vec!["node.hostname==n2".parse().unwrap()];
+        });
+        let web = service("web", web, |spec| {
+            spec.task.constraints = vec!["node.hostname==n1".parse().unwrap()];
+        });
+        vec![prepare, web]
+    };
+    let mut world = on_two_nodes(stack("v1 1 0", "v1"));
+    world.change_node(fixture::node(2).id, |node| node.status.state = NodeState::Down);
+    assert_eq!(world.deploy(stack("v1 1 0", "v2")), "succeeded");
+    assert_ne!(world.deploy(stack("v2 1 0", "v2")), "succeeded");
+}
+
+#[test]
 fn a_global_service_does_not_wait_for_a_node_that_is_down() {
     let mut world = on_two_nodes(agent("v1"));
     world.change_node(fixture::node(2).id, |node| node.status.state = NodeState::Down);
