@@ -27,8 +27,13 @@ pub(super) fn tasks(state: &State, service: ServiceId) -> Vec<&Task> {
 pub(super) fn judged<'a>(state: &'a State, service: &Service) -> (Vec<&'a Task>, u32) {
     let mut tasks = tasks(state, service.id);
     tasks.retain(|task| !left_out_nodes::has(state, service, task));
-    let wanted = orchestrator::count(state, service).wanted;
-    (tasks, wanted.saturating_sub(left_out_nodes::wanted_tasks(state, service)))
+    let mut absent = left_out_nodes::wanted_tasks(state, service);
+    // Work that is done stays done, whatever has become of its node.
+    for task in left_out_nodes::completions(state, service) {
+        tasks.push(task);
+        absent = absent.saturating_sub(1);
+    }
+    (tasks, orchestrator::count(state, service).wanted.saturating_sub(absent))
 }
 
 /// Counts the tasks of a service that have not stopped.

@@ -18,6 +18,18 @@ pub(crate) fn wanted_tasks(state: &State, service: &Service) -> u32 {
     u32::try_from(orchestrator::absent_participants(state, service).len()).unwrap_or(u32::MAX)
 }
 
+/// Returns a task for each of those nodes that has completed the current run before it went down.
+pub(crate) fn completions<'a>(state: &'a State, service: &Service) -> Vec<&'a Task> {
+    let absent = orchestrator::absent_participants(state, service);
+    let mut nodes: BTreeSet<_> = absent.iter().map(|node| node.id).collect();
+    state
+        .tasks_of_service(service.id)
+        .map(|task| &**task)
+        .filter(|task| service.is_completed_by(task))
+        .filter(|task| task.node.is_some_and(|node| nodes.remove(&node)))
+        .collect()
+}
+
 /// Says where the change has not taken effect.
 pub(crate) fn warnings(state: &State, service: &Service) -> Vec<String> {
     let name = &service.spec.name;
