@@ -47,9 +47,12 @@ impl StuckRevisions {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::leader::liveness::Liveness;
     use weft_core::fixture::{after, node, state};
     use weft_proto::command::Change;
+    use weft_proto::object::NodeCondition;
     use weft_proto::time::Timestamp;
+    use weft_proto::wire;
 
     #[test]
     fn a_node_is_stuck_only_if_it_responds_and_stays_at_an_old_revision() {
@@ -62,5 +65,21 @@ mod tests {
         assert_eq!(revisions.find(&second, &applied, start), BTreeSet::new());
         let applied = [(current, second.revision()), (slow, first.revision()), (stuck, 0)];
         assert_eq!(revisions.find(&second, &applied, start + BEHIND_FOR), BTreeSet::from([stuck]));
+    }
+
+    #[test]
+    fn the_condition_ends_as_soon_as_the_node_applies_changes_again() {
+        let mut marked = node(1);
+        marked.status.conditions.insert(NodeCondition::OutOfSync, Timestamp::default());
+        let state = state(vec![marked.into()]);
+        let changes = |applied_revision| {
+            let (liveness, now) = (Liveness::default(), Instant::now());
+            let node_id = node(1).id.to_string();
+            liveness.heard(&[wire::Heard { node_id, applied_revision, ..Default::default() }], now);
+            liveness.plan_conditions(&state, &BTreeSet::new(), now, Timestamp::default())
+        };
+        assert_eq!(changes(0), []);
+        let later = after(&state, Timestamp::default(), changes(state.revision()));
+        assert!(!later.node(node(1).id).unwrap().has(NodeCondition::OutOfSync));
     }
 }
