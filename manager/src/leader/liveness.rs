@@ -5,7 +5,7 @@ use crate::leader::clock_skew::skewed;
 use crate::leader::duplicate_identity::DuplicateIdentities;
 use crate::leader::failing_starts::failing_nodes;
 use crate::leader::node_conditions::ConditionTimers;
-use crate::leader::out_of_sync::StuckRevisions;
+use crate::leader::out_of_sync::{StuckRevisions, recovered};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -382,6 +382,7 @@ impl Liveness {
         let skewed = skewed(&self.clocks(now), at);
         let applied = self.fresh_revisions(now);
         let out_of_sync = self.stuck.lock().find(state, &applied, now);
+        let in_sync_again = recovered(state, &applied);
         let (duplicates, reported) = (self.duplicates.lock(), self.reported.lock());
         let mut timers = self.timers.lock();
         let mut failing = self.failing.lock();
@@ -399,7 +400,10 @@ impl Liveness {
                 (NodeCondition::OutOfSync, state.is_finalized() && out_of_sync.contains(&node.id)),
             ];
             observed.extend(inferred.into_iter().filter_map(|(it, holds)| holds.then_some(it)));
-            let conditions = timers.next(node, &observed, now, at);
+            let mut conditions = timers.next(node, &observed, now, at);
+            if in_sync_again.contains(&node.id) {
+                conditions.remove(&NodeCondition::OutOfSync);
+            }
             (conditions != node.status.conditions).then(|| with(node, conditions))
         });
         changed.collect()

@@ -7,6 +7,7 @@ use tokio::time::Instant;
 use weft_core::membership::recovery_check;
 use weft_core::store::State;
 use weft_proto::NodeId;
+use weft_proto::object::NodeCondition;
 
 /// How long a node may stay at a revision while there is a newer one: several heartbeats, and less than
 /// a new leader has to confirm the condition. That is recorded only after a further delay.
@@ -44,13 +45,23 @@ impl StuckRevisions {
     }
 }
 
+/// Returns the nodes that have applied the revision that records their condition. That must end at once:
+/// releases do not wait for such a node, and would take its usual short delay for a failure.
+pub(super) fn recovered(state: &State, applied: &[(NodeId, u64)]) -> BTreeSet<NodeId> {
+    let has_recovered = |(id, revision): &&(NodeId, u64)| {
+        state
+            .node(*id)
+            .is_some_and(|it| it.has(NodeCondition::OutOfSync) && *revision >= it.meta.version)
+    };
+    applied.iter().filter(has_recovered).map(|(id, _)| *id).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::leader::liveness::Liveness;
     use weft_core::fixture::{after, node, state};
     use weft_proto::command::Change;
-    use weft_proto::object::NodeCondition;
     use weft_proto::time::Timestamp;
     use weft_proto::wire;
 
