@@ -64,12 +64,31 @@ impl Samples {
     }
 }
 
-/// Returns as many of the samples of a service as fit into a report on this number of `services`.
+/// Returns as many of the samples of each service as fit into a report. Services without any take no
+/// room, so a stack with thousands of routes leaves enough for those that are probed.
 pub fn thin(
-    samples: Vec<wire::RequestSample>,
-    services: usize,
-) -> impl Iterator<Item = wire::RequestSample> {
-    let limit = (MAX_REPORTED / services.max(1)).clamp(1, 2 * KEPT);
-    let step = samples.len().div_ceil(limit).max(1);
-    samples.into_iter().rev().step_by(step)
+    services: impl IntoIterator<Item = Vec<wire::RequestSample>>,
+) -> Vec<wire::RequestSample> {
+    let sampled = Vec::from_iter(services.into_iter().filter(|samples| !samples.is_empty()));
+    let limit = (MAX_REPORTED / sampled.len().max(1)).clamp(1, 2 * KEPT);
+    let fitting = |samples: Vec<wire::RequestSample>| {
+        let step = samples.len().div_ceil(limit);
+        samples.into_iter().rev().step_by(step)
+    };
+    sampled.into_iter().flat_map(fitting).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_services_with_samples_share_a_report() {
+        let reported = |busy: usize, quiet: usize| {
+            let busy = std::iter::repeat_n(vec![wire::RequestSample::default(); 20], busy);
+            thin(busy.chain(std::iter::repeat_n(Vec::new(), quiet))).len()
+        };
+        assert_eq!(reported(1, 5_000), 20);
+        assert_eq!(reported(800, 0), MAX_REPORTED);
+    }
 }

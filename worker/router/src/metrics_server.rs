@@ -60,13 +60,8 @@ fn sample(
     query: wire::SampleQuery,
 ) -> wire::RequestSamples {
     prober.start(query.probes);
-    let services = query.services.len();
-    let samples = query
-        .services
-        .iter()
-        .flat_map(|service| [metrics.samples(service), prober.samples(service)])
-        .flat_map(|all| thin(all, services))
-        .collect();
+    let mut samples = thin(query.services.iter().map(|service| metrics.samples(service)));
+    samples.extend(thin(query.services.iter().map(|service| prober.samples(service))));
     wire::RequestSamples { samples }
 }
 

@@ -14,8 +14,7 @@ pub(super) fn sample(
     desired: &Desired,
 ) -> Vec<wire::RequestSample> {
     prober.start(query.port_probes.iter().filter_map(|it| Some((it.clone(), port(it, desired)?))));
-    let services = query.services.len();
-    query.services.iter().flat_map(|service| thin(prober.samples(service), services)).collect()
+    thin(query.services.iter().map(|service| prober.samples(service)))
 }
 
 /// Finds where a probe goes. The address comes from this node's own record of the task, so no label

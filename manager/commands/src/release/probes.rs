@@ -17,7 +17,7 @@ pub(super) const BASELINE_PROBES: u32 = 20;
 const PROBES_IN_DOUBT: u32 = 4;
 /// Maximum number of routes or ports of a service that are probed.
 const MAX_PROBES: usize = 8;
-/// Maximum number of endpoints that a release compares, and so of its probes and watched services.
+/// Number of endpoints that the sites of a release share, and the maximum number of its probes.
 const MAX_ENDPOINTS: usize = 512;
 /// Maximum number of those for one service.
 const MAX_ENDPOINTS_OF_SERVICE: usize = 64;
@@ -25,24 +25,53 @@ const MAX_ENDPOINTS_OF_SERVICE: usize = 64;
 /// What to ask each node.
 pub type Queries = BTreeMap<NodeId, wire::SampleQuery>;
 
+/// A step whose answers a release watches.
+pub(crate) struct Site<'a> {
+    pub(super) step: &'a ReleaseStep,
+    /// It is among the sites that the release has probes for. Of the others, it sees only what
+    /// visitors request through routes.
+    pub(super) is_probed: bool,
+}
+
+impl Site<'_> {
+    /// Says why a changed service goes unchecked, unless a visitor shows that it works.
+    pub(crate) fn unverified(&self) -> Option<String> {
+        (!self.is_probed && is_changed(self.step)).then(|| {
+            format!(
+                "it is unknown whether {} works: a release probes at most {MAX_ENDPOINTS} services; \
+                 change fewer at a time to have all checked",
+                self.step.spec.name
+            )
+        })
+    }
+}
+
+fn is_changed(step: &ReleaseStep) -> bool {
+    step.before.as_ref().is_some_and(|old| *old != step.spec)
+}
+
 /// Returns the steps whose answers a release watches: those with a route, or with a site on a published
 /// port. Its automatic rollback has nowhere else to go.
 pub(super) fn routed<'a>(
-    state: &State,
+    state: &'a State,
     release: &'a StackRelease,
-) -> impl ExactSizeIterator<Item = &'a ReleaseStep> + use<'a> {
-    let is_watched = |step: &&ReleaseStep| {
+) -> impl Iterator<Item = &'a ReleaseStep> {
+    release.services.iter().filter(move |step| {
         release.direction() != Direction::UndoAfterFailure
             && (state.service_routes(step.id).is_some() || ports::are_probed(state, step))
             && state.service(step.id).is_some_and(|it| weft_deploy::progress::slots(it) != Some(0))
-    };
-    let mut steps: Vec<_> = release.services.iter().filter(is_watched).collect();
+    })
+}
+
+/// Returns the same steps, and decides which are probed. Changed services come first, and new ones,
+/// which need no probes, last.
+pub(crate) fn sites<'a>(state: &'a State, release: &'a StackRelease) -> Vec<Site<'a>> {
+    let mut steps = Vec::from_iter(routed(state, release));
     if steps.len() > MAX_ENDPOINTS {
-        let is_changed = |it: &ReleaseStep| it.before.as_ref().is_some_and(|old| *old != it.spec);
-        steps.sort_by_cached_key(|step| !is_changed(step));
-        steps.truncate(MAX_ENDPOINTS);
+        steps.sort_by_cached_key(|step| (step.before.is_none(), !is_changed(step)));
     }
-    steps.into_iter()
+    let steps = steps.into_iter().enumerate();
+    steps.map(|(rank, step)| Site { step, is_probed: rank < MAX_ENDPOINTS }).collect()
 }
 
 /// Returns how many endpoints each service may have if so many are `watched`.
@@ -50,15 +79,16 @@ pub(super) fn share(watched: usize) -> usize {
     (MAX_ENDPOINTS / watched.max(1)).clamp(1, MAX_ENDPOINTS_OF_SERVICE)
 }
 
-/// Returns the probes of a step, each with the node that sends it. A new service has none, since
+/// Returns the probes of a site, each with the node that sends it. A new service has none, since
 /// there is nothing to compare them with.
-pub(super) fn of_step(
+pub(super) fn of_site(
     state: &State,
-    step: &ReleaseStep,
+    site: &Site<'_>,
     share: usize,
     random: &dyn Fn() -> u128,
 ) -> Vec<(NodeId, wire::Probe)> {
-    if step.before.is_none() {
+    let step = site.step;
+    if step.before.is_none() || !site.is_probed {
         return Vec::new();
     }
     let running = state.tasks_of_service(step.id).filter(|it| it.is_running());
@@ -84,16 +114,17 @@ pub(crate) fn add_queries(
     random: &dyn Fn() -> u128,
     queries: &mut Queries,
 ) {
-    let watched = routed(state, release);
+    let watched = sites(state, release);
     let share = share(watched.len());
     let is_in_doubt = release.services.iter().any(|step| step.requests_fail);
     let mut routers = None;
-    for step in watched {
+    for site in &watched {
+        let step = site.step;
         let mut asked = BTreeSet::new();
         if state.service_routes(step.id).is_some() {
             asked.extend(routers.get_or_insert_with(|| ready_routers(state)).iter().copied());
         }
-        if ports::are_probed(state, step) {
+        if site.is_probed && ports::are_probed(state, step) {
             let nodes = state.tasks_of_service(step.id).filter_map(|task| task.node);
             asked.extend(nodes.filter(|node| is_ready(state, *node)));
         }
@@ -108,7 +139,7 @@ pub(crate) fn add_queries(
             None => BASELINE_PROBES,
             Some(_) => 1,
         };
-        for (node, probe) in of_step(state, step, share, random) {
+        for (node, probe) in of_site(state, site, share, random) {
             let query = queries.entry(node).or_default();
             let list = if probe.port == 0 { &mut query.probes } else { &mut query.port_probes };
             list.push(wire::Probe { count, ..probe });

@@ -4,7 +4,7 @@
 
 use crate::release::error_rate::{self, Errors};
 use crate::release::members::changes_spec;
-use crate::release::probes::{self, BASELINE_PROBES};
+use crate::release::probes::{self, BASELINE_PROBES, Site};
 use crate::release::samples::{Sample, Traffic};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -32,11 +32,23 @@ pub(super) enum Finding {
     Failed(String),
 }
 
+/// What a step records before the release changes anything.
+struct Measured {
+    /// The position of the step.
+    at: usize,
+    baseline: Baseline,
+    /// Why it gets no probes.
+    unverified: Option<String>,
+}
+
 /// Gives the watched steps their baselines. Returns false while it waits for probes.
 pub(super) fn measure(state: &State, release: &mut StackRelease, traffic: &Traffic) -> bool {
     let Some(measured) = Comparison::of(state, release, traffic).measure() else { return false };
-    for (at, baseline) in measured {
-        release.services.update(at, |step| step.baseline = Some(baseline));
+    for Measured { at, baseline, unverified } in measured {
+        release.services.update(at, |step| {
+            step.baseline = Some(baseline);
+            step.unverified = unverified.unwrap_or_default();
+        });
     }
     true
 }
@@ -58,8 +70,10 @@ pub(super) fn judge(
     let are_all_jobs = steps.iter().all(|it| !it.has_acted() || it.spec.mode.is_job());
     let is_suspect = |it: &&ReleaseStep| it.has_acted() && (are_all_jobs || !it.spec.mode.is_job());
     let mut unexplained = None;
-    for step in comparison.watched.iter().filter(|it| it.has_acted() || !changes_spec(it)) {
-        let Some(finding) = comparison.of_site(&rollout, step) else { continue };
+    for site in comparison.watched.iter().filter(|it| it.step.has_acted() || !changes_spec(it.step))
+    {
+        let Some(finding) = comparison.of_site(&rollout, site) else { continue };
+        let step = site.step;
         if step.has_acted() {
             blame(step, &finding);
             continue;
@@ -87,7 +101,7 @@ struct Comparison<'a> {
     state: &'a State,
     release: &'a StackRelease,
     traffic: &'a Traffic,
-    watched: Vec<&'a ReleaseStep>,
+    watched: Vec<Site<'a>>,
     /// Maximum number of endpoints of each.
     share: usize,
     began: Option<Timestamp>,
@@ -107,21 +121,22 @@ struct Rollout {
 
 impl<'a> Comparison<'a> {
     fn of(state: &'a State, release: &'a StackRelease, traffic: &'a Traffic) -> Self {
-        let watched = Vec::from_iter(probes::routed(state, release));
+        let watched = probes::sites(state, release);
         let share = probes::share(watched.len());
         Comparison { state, release, traffic, watched, share, began: began(release) }
     }
 
-    /// Returns the baselines that steps lack, with the positions of those; `None` while it waits for probes.
-    fn measure(&self) -> Option<Vec<(usize, Baseline)>> {
+    /// Returns the baselines that steps lack; `None` while it waits for probes.
+    fn measure(&self) -> Option<Vec<Measured>> {
         let Comparison { release, traffic, .. } = *self;
         let is_asked = traffic.at > release.meta.created_at;
         let is_urgent =
             release.goes_back() || traffic.at.since(release.meta.updated_at) > BASELINE_DEADLINE;
         let mut measured = Vec::new();
-        for step in self.watched.iter().filter(|it| it.baseline.is_none()) {
+        for site in self.watched.iter().filter(|it| it.step.baseline.is_none()) {
+            let step = site.step;
             let baseline = self.baseline(step);
-            let is_complete = self.probed(step).all(|endpoint| {
+            let is_complete = self.probed(site).all(|endpoint| {
                 baseline.get(&endpoint).is_some_and(|it| it.requests >= BASELINE_PROBES)
                     || traffic
                         .since(step, release.meta.created_at)
@@ -130,13 +145,18 @@ impl<'a> Comparison<'a> {
             if !(is_asked && (is_complete || is_urgent)) && self.began.is_none() {
                 return None;
             }
-            measured.extend(release.services.position(&step.spec.name).map(|at| (at, baseline)));
+            let unverified = site.unverified();
+            // Thousands of quiet services that the release leaves alone must cost it no writes.
+            if site.is_probed || unverified.is_some() || !baseline.is_empty() {
+                let at = release.services.position(&step.spec.name);
+                measured.extend(at.map(|at| Measured { at, baseline, unverified }));
+            }
         }
         Some(measured)
     }
 
-    fn probed(&self, step: &ReleaseStep) -> impl Iterator<Item = HttpEndpoint> {
-        probes::of_step(self.state, step, self.share, &|| 0)
+    fn probed(&self, site: &Site<'_>) -> impl Iterator<Item = HttpEndpoint> {
+        probes::of_site(self.state, site, self.share, &|| 0)
             .into_iter()
             .map(|(_, it)| HttpEndpoint { is_probe: true, name: it.endpoint })
     }
@@ -204,7 +224,8 @@ impl<'a> Comparison<'a> {
         Some(rollout)
     }
 
-    fn of_site(&self, rollout: &Rollout, step: &ReleaseStep) -> Option<Finding> {
+    fn of_site(&self, rollout: &Rollout, site: &Site<'_>) -> Option<Finding> {
+        let step = site.step;
         let Comparison { state, release, traffic, .. } = *self;
         let Rollout { began, all_up, settled, .. } = *rollout;
         let baseline =
@@ -260,7 +281,7 @@ impl<'a> Comparison<'a> {
             !baseline.contains_key(&endpoint)
                 || traffic.since(step, settled).any(|it| it.endpoint == endpoint)
         };
-        (waited < PROBE_DEADLINE && !self.probed(step).all(is_answered))
+        (waited < PROBE_DEADLINE && !self.probed(site).all(is_answered))
             .then_some(Finding::Unproven)
     }
 }
@@ -318,6 +339,8 @@ pub(super) fn unverified(
     let why = match latest.first() {
         _ if latest.iter().any(|it| it.status < 400) => return None,
         Some(last) => last.describe(),
+        // The reason has been known since the baseline.
+        None if !step.unverified.is_empty() => return Some(step.unverified.clone()),
         None => "no request has reached it".to_owned(),
     };
     Some(format!(

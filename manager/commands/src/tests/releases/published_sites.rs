@@ -129,17 +129,50 @@ fn the_label_chooses_among_the_ports_of_its_own_service() {
     assert_eq!(probed(Some("http://shop.test:2377"), &two), "");
 }
 
-#[test]
-fn a_release_of_many_sites_sends_a_limited_number_of_probes() {
-    let mut world = World::with(site("v1"));
-    world.submit(request(site("v2"))).unwrap();
+/// Returns a world with a release of one changed site, and that release with 600 copies of its step.
+fn many_sites(stack: impl Fn(&str) -> Vec<wire::SubmittedService>) -> (World, StackRelease) {
+    let mut world = World::with(stack("v1"));
+    world.submit(request(stack("v2"))).unwrap();
     world.pass(1);
     let view = world.view();
     let release = view.open_releases("shop")[0];
     let step: &ReleaseStep = &release.services[0];
     let services = std::iter::repeat_n(step, 600).cloned().collect();
     let large = StackRelease { services, ..StackRelease::clone(release) };
+    (world, large)
+}
+
+#[test]
+fn a_release_of_many_sites_sends_a_limited_number_of_probes() {
+    let (world, large) = many_sites(site);
     let mut queries = Queries::new();
-    probes::add_queries(&view, &large, &|| 0, &mut queries);
+    probes::add_queries(&world.view(), &large, &|| 0, &mut queries);
     assert_eq!(queries.values().map(|it| it.port_probes.len()).sum::<usize>(), 512);
+}
+
+#[test]
+fn changed_sites_are_probed_first_and_those_beyond_the_limit_are_unverified() {
+    let (world, mut large) = many_sites(site);
+    for at in 0..50 {
+        large.services.update(at, |step| step.before = Some(step.spec.clone()));
+    }
+    let view = world.view();
+    let sites = probes::sites(&view, &large);
+    let reasons = Vec::from_iter(sites.iter().filter_map(probes::Site::unverified));
+    assert_eq!(reasons.len(), 600 - 50 - 512);
+    assert!(reasons[0].contains("unknown whether web works: a release probes at most 512"));
+}
+
+#[test]
+fn the_visitors_of_routes_are_watched_beyond_the_limit_of_probes() {
+    let (world, large) = many_sites(|command| {
+        vec![service("web", command, |spec| {
+            spec.labels.insert("weft.http.host".to_owned(), "shop.test".to_owned());
+            spec.labels.insert("weft.http.port".to_owned(), "80".to_owned());
+        })]
+    });
+    let mut queries = Queries::new();
+    probes::add_queries(&world.view(), &large, &|| 0, &mut queries);
+    let query = &queries[&weft_core::fixture::node(1).id];
+    assert_eq!((query.services.len(), query.probes.len()), (600, 512));
 }
