@@ -8,6 +8,8 @@ use weft_rig::poll;
 
 const IMAGE: &str = "apps.test/django:1";
 const SERVER: &str = "python -m http.server 80";
+/// Puts a foreign link in place of the task's own. The daemon may repair that in between.
+const TAKE_LINK: &str = "until ip link add ext0 type bridge; do ip link del ext0 || exit; done";
 
 /// Something that is wrong or under way while all releases are tried. Its service has its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,12 +59,16 @@ impl Disturbance {
                 let options = "--detach --mode replicated-job --constraint node.hostname==n1";
                 create(options, "sleep infinity")
             }
-            // A new daemon attaches every task again, and Linux refuses this one its IPv6 address.
             Self::UnattachedTask => {
-                let options = "--publish 9903:80 --constraint node.hostname==n2 \
-                               --sysctl net.ipv6.conf.all.disable_ipv6=1";
+                let options =
+                    "--publish 9903:80 --constraint node.hostname==n2 --cap-add NET_ADMIN";
                 create(options, SERVER)?;
-                site.restart_daemon("n2")
+                let task = site.service_containers(name)?.pop().context("it has no container")?;
+                task.engine.run(&["exec", "--user", "0", &task.id, "sh", "-c", TAKE_LINK])?;
+                // A new daemon attaches every task again.
+                site.restart_daemon("n2")?;
+                poll::until(TIMEOUT, || has_unattached_task(site).then_some(()))
+                    .context("\"weft status\" does not name the task")
             }
         }
     }
@@ -102,6 +108,11 @@ impl Disturbed {
         ensure!(job_container(site) == self.job, "the unrelated job was cut short");
         Ok(())
     }
+}
+
+fn has_unattached_task(site: &Site) -> bool {
+    let problem = format!("network of task {}.1", Disturbance::UnattachedTask.name());
+    site.nodes()[0].weft(&["status"]).is_ok_and(|status| status.stdout.contains(&problem))
 }
 
 fn job_container(site: &Site) -> Option<String> {
