@@ -188,6 +188,14 @@ mod tests {
     }
 
     #[test]
+    fn a_task_runs_anew_from_the_end_of_its_hold() {
+        let mut task = fixture::task(1, &fixture::service(1, 1)).state(TaskState::Running).at(1);
+        task.status.set_message(TaskReason::Stopped.with("until noon"));
+        let running = TaskStatus::new(TaskState::Running, Timestamp::from_millis(9), "running");
+        assert_eq!(updated_running(&task, &running).unwrap().at, running.at);
+    }
+
+    #[test]
     fn a_start_lasts_until_the_first_port_is_open() {
         let service = fixture::service(1, 1);
         let mut task = Task::new(TaskId::FIRST, service.id, service.spec.name, service.spec.task);

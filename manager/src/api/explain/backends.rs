@@ -141,3 +141,20 @@ fn exclusion_reason(state: &State, task: &Task) -> Option<String> {
     // A failing readiness check keeps it in this state.
     (status.state < TaskState::Running).then(|| format!("it is {}{detail}", status.state))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use weft_core::fixture::{self, TaskFixture};
+    use weft_proto::reason::TaskReason;
+
+    #[test]
+    fn a_held_task_takes_no_connections() {
+        let node = fixture::node(1);
+        let mut held =
+            fixture::task(1, &fixture::service(1, 1)).on(&node).state(TaskState::Running);
+        held.status.set_message(TaskReason::Stopped.with("stopped until noon"));
+        let reason = exclusion_reason(&fixture::state(vec![node.into()]), &held);
+        assert_eq!(reason.as_deref(), Some("it was stopped until noon"));
+    }
+}

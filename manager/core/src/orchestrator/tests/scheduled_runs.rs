@@ -133,3 +133,19 @@ fn no_run_is_recorded_until_the_upgrade_is_finalized() {
     act(&mut world, &["fate v1 completes after 1s", JOB, "tick 11m"]);
     assert_eq!((world.tasks().len(), job(&world).runs.len()), (1, 0));
 }
+
+#[test]
+fn a_failed_run_does_not_go_on_when_its_job_loses_the_schedule() {
+    let mut world = world(&["fate v1 fails after 1s", JOB, "tick 11m"]);
+    act(&mut world, &["update tidy schedule=", "tick 5m"]);
+    assert_eq!(world.tasks().len(), 3);
+    assert_eq!(results(&world), [(RunResult::Failed, 3)]);
+}
+
+#[test]
+fn the_time_limit_also_ends_a_run_that_began_without_a_record() {
+    let limit = "update tidy schedule=*/10_*_*_*_* timeout=2m";
+    let world = world(&["service tidy mode=replicated-job", "tick 1m", limit, "tick 2m"]);
+    assert_eq!(results(&world), [(RunResult::TimedOut, 1)]);
+    assert!(world.tasks().iter().all(|task| task.status.state.is_terminal()));
+}

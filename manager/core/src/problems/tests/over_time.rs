@@ -91,6 +91,27 @@ fn a_task_has_time_to_pull_and_its_start_period_but_not_to_find_a_node() {
 }
 
 #[test]
+fn a_held_task_is_named_as_stopped_and_is_critical_if_no_other_runs() {
+    for (replicas, severity) in [(1, Severity::Critical), (2, Severity::Warning)] {
+        let (node, service) = (fixture::node(1), fixture::service(1, replicas));
+        let mut objects: Vec<Object> = vec![node.clone().into(), service.clone().into()];
+        for slot in 1..=replicas {
+            let mut task = fixture::task(slot.into(), &service).slot(slot).on(&node).state(Running);
+            if slot == 1 {
+                task.status.set_message(TaskReason::Stopped.with("stopped until noon"));
+            }
+            objects.push(task.into());
+        }
+        let found = reported(objects, None);
+        let [problem] = found.as_slice() else { panic!("{found:?}") };
+        assert_eq!(problem.title, "Service svc1 has a stopped container");
+        assert_eq!(problem.severity, severity);
+        let text = problem.text(false);
+        assert!(text.contains("svc1.1 was stopped until noon."), "{text}");
+    }
+}
+
+#[test]
 fn a_scheduled_job_is_a_problem_until_a_run_succeeds() {
     let mut job = fixture::service(1, 1);
     job.spec.mode = Mode::ReplicatedJob { completions: 1, max_concurrent: 1 };

@@ -119,6 +119,13 @@ mod tests {
     }
 
     #[test]
+    fn a_task_whose_container_is_stopped_does_not_run() {
+        let mut held = task(1, &service(1, 1)).state(TaskState::Running);
+        held.status.reason = Some(weft_proto::reason::TaskReason::Stopped);
+        assert!(!runs(&held));
+    }
+
+    #[test]
     fn service_resolves_to_a_running_task_and_task_name_to_its_slot() {
         assert_eq!(found("svc1"), Ok(task_id(2)), "its node answers");
         assert_eq!(found("svc1.1"), Ok(task_id(1)));
