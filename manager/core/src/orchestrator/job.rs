@@ -40,6 +40,15 @@ pub(super) fn plan(builder: &mut PlanBuilder<'_>, service: &Service) {
     };
     let histories = slots.iter_mut().map(|slot| &mut slot.history);
     let taken_over = update_in_place(state, service, histories);
+    // A run from before the schedule, or before the end of an upgrade, has no record to keep its limit.
+    if run_history::current(&mut runs, run).is_none()
+        && matches!(run_timeout::timeout_of_runs(&service.spec), Ok(Some(_)))
+        && !run.closed
+        && !all_ended(state, service, &slots, run)
+    {
+        run_history::open(&mut runs, state, service, run, RunTrigger::Schedule);
+        runs = run_history::updated(state, &Service { runs, ..service.clone() }, now);
+    }
     if let Some(record) = run_history::current(&mut runs, run) {
         run_timeout::enforce(builder, service, &slots, &mut run, record);
     }

@@ -79,7 +79,11 @@ fn run_after_change(state: &State, old: &Service, spec: &ServiceSpec) -> Option<
     }
     run.closed = match &spec.schedule {
         Some(_) => job_slots::is_over(state, old),
-        None => run.closed && spec.mode == old.spec.mode,
+        // The limit of attempts goes with the schedule, so a failed run would be repeated without end.
+        None => {
+            let has_ended = old.spec.schedule.is_some() && job_slots::is_over(state, old);
+            (run.closed || has_ended) && spec.mode == old.spec.mode
+        }
     };
     // A job that has never run has no run to go on with.
     Some(if old.awaits_first_run() && !run.closed { next_run(old) } else { run })
