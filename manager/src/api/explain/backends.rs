@@ -138,6 +138,9 @@ fn exclusion_reason(state: &State, task: &Task) -> Option<String> {
         let host = &node.description.hostname;
         return Some(format!("its node {host} is down"));
     }
+    if status.is_held() {
+        return Some(format!("it was {}", status.message));
+    }
     // A failing readiness check keeps it in this state.
     (status.state < TaskState::Running).then(|| format!("it is {}{detail}", status.state))
 }

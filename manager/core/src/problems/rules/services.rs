@@ -236,8 +236,13 @@ fn lacking(
     let (coming, others): (Vec<_>, Vec<_>) =
         replicas.values().partition(|replica| replica.is_on_its_way(service, urgent, now));
     let obstacles = others.iter().filter_map(|replica| replica.obstacle(service, urgent, now));
-    let obstacles = obstacles.filter(|task| task.status.state != TaskState::Running);
+    let obstacles =
+        obstacles.filter(|task| task.status.state != TaskState::Running && !task.status.is_held());
     let obstacle = obstacles.max_by_key(|task| task.status.at);
+    let held = replicas.values().flat_map(|it| &it.wanted).find(|task| task.status.is_held());
+    if let Some(task) = held.filter(|_| obstacle.is_none()) {
+        return Some(stopped(service, task).critical_if(count.running == 0));
+    }
     let is_new = obstacle.is_none() && now.since(service.meta.updated_at) < PLACING;
     let problem = of_tasks(service, "lacks tasks", obstacle)
         .critical_if(count.running == 0 || obstacle.is_some_and(Task::has_failed))
@@ -246,6 +251,17 @@ fn lacking(
             &format!("weft service ps {}", service.spec.name),
         );
     Some(problem.inhibited_if(is_new || coming.len() >= missing(count)))
+}
+
+/// Describes a task that its node holds after `docker stop`.
+fn stopped(service: &Service, task: &Task) -> Problem {
+    of_tasks(service, "has a stopped container", None)
+        .because([format!("{} was {}.", task.name(), task.status.message)])
+        .remedy(
+            "If a backup has stopped it, wait. Otherwise start it with \"docker start\" on its node. \
+             It counts as stopped until it is ready again.",
+            &format!("weft service ps {}", service.spec.name),
+        )
 }
 
 fn of_update(service: &Service, replicas: &Replicas<'_>, now: Timestamp) -> Option<Problem> {
@@ -299,7 +315,7 @@ pub(super) fn unfollowed_tag(service: &Service, now: Timestamp) -> Option<Proble
 
 fn serves(state: &State, task: &Task) -> bool {
     let node = task.node.and_then(|id| state.node(id));
-    task.is_wanted() && task.status.state == TaskState::Running && !node.is_some_and(|n| is_down(n))
+    task.is_running() && !task.status.is_held() && !node.is_some_and(|n| is_down(n))
 }
 
 /// Returns the node of a task, if that is up but cannot run it.

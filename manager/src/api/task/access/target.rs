@@ -11,7 +11,7 @@ use weft_proto::object::{NodeState, Task};
 use weft_proto::task_state::TaskState;
 
 fn runs(task: &Task) -> bool {
-    task.status.state == TaskState::Running
+    task.status.state == TaskState::Running && !task.status.is_held()
 }
 
 /// Finds a running task: any of a service, the one of a slot (`web.2`), or one by its ID.
