@@ -27,6 +27,13 @@ impl TaskHolder for EngineHolder {
             engine.release_hold(task);
         }
     }
+
+    fn cancel(&self, task: TaskId) {
+        let engine = self.0.borrow().clone();
+        if let Some(engine) = engine {
+            engine.cancel_hold(task);
+        }
+    }
 }
 
 impl NodeHandle {

@@ -31,6 +31,9 @@ pub trait TaskHolder: fmt::Debug + Send + Sync {
 
     /// Lets the node start the task's container again, if it is held.
     fn release(&self, task: TaskId);
+
+    /// Takes a hold back, because the engine has not stopped the container.
+    fn cancel(&self, task: TaskId);
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -134,7 +137,7 @@ impl Target {
         })?;
         let response = next.run(request).await;
         if !has_stopped(&response) {
-            self.holder.release(self.task.id);
+            self.holder.cancel(self.task.id);
             return Ok(response);
         }
         // Otherwise a start could take the run that has just ended for the next one.

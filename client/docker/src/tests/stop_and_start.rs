@@ -54,6 +54,10 @@ impl TaskHolder for Node {
         self.note("release");
         self.pid.store(8, Ordering::SeqCst);
     }
+
+    fn cancel(&self, _: TaskId) {
+        self.note("cancel");
+    }
 }
 
 fn container_id() -> String {
@@ -102,7 +106,7 @@ async fn a_task_is_held_before_its_container_stops_and_released_by_the_start() {
 
 #[tokio::test]
 async fn a_refused_stop_a_signal_and_a_job_leave_no_hold() {
-    let refused = (400, "hold, stop t=never, release".to_owned());
+    let refused = (400, "hold, stop t=never, cancel".to_owned());
     assert_eq!(after(0, &["stop?t=never"]).await, refused);
     assert_eq!(after(0, &["kill?signal=HUP"]).await, (204, "kill signal=HUP".to_owned()));
     assert_eq!(after(1, &["stop"]).await, (204, "stop".to_owned()));

@@ -39,10 +39,20 @@ pub(super) struct Holds {
 }
 
 impl Holds {
+    /// Goes on without a file that cannot be read, since one file must not keep a node's tasks down.
     pub(super) fn open(path: PathBuf) -> Self {
-        let text = fs::read(&path).unwrap_or_default();
-        let stops = Mutex::new(serde_json::from_slice(&text).unwrap_or_default());
-        Self { path, stops, writing: Mutex::default() }
+        let read = fs::read(&path)
+            .and_then(|text| serde_json::from_slice(&text).map_err(io::Error::other));
+        let stops = read.unwrap_or_else(|error| {
+            if error.kind() != io::ErrorKind::NotFound {
+                warn!(
+                    %error, path = %path.display(),
+                    "cannot read which containers are stopped; their exit codes decide whether they run again"
+                );
+            }
+            BTreeMap::new()
+        });
+        Self { path, stops: Mutex::new(stops), writing: Mutex::default() }
     }
 
     /// Returns when the run of a task started that was to be stopped.
@@ -129,12 +139,21 @@ impl EngineRuntime {
             shared.holds.change_and_save(|stops| stops.insert(task, Stop { run, hold }));
         match &saved {
             Ok(()) => {
-                info!(%task, limit = ?HOLD_LIMIT, "holding a task whose container is stopped")
+                info!(%task, limit = ?HOLD_LIMIT, "holding a task whose container is stopped");
             }
-            Err(_) => self.release_hold(task),
+            Err(_) => self.cancel_hold(task),
         }
         shared.tasks.notify();
         saved
+    }
+
+    /// Takes back the hold of a task whose container was not stopped after all. Otherwise its own exit
+    /// would pass for that stop, and finished work would start again.
+    pub fn cancel_hold(&self, task: TaskId) {
+        if matches!(self.shared.tasks.observation(task), Ok(TaskObservation::Running { .. })) {
+            self.shared.holds.forget(task);
+        }
+        self.release_hold(task);
     }
 
     /// Lets the container of a held task start again.

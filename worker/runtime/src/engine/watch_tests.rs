@@ -193,6 +193,16 @@ async fn a_held_container_outlasts_the_daemon_and_runs_again_once_it_is_released
 }
 
 #[tokio::test]
+async fn a_command_that_finishes_after_a_refused_stop_does_not_run_again() {
+    let (engine, runtime) = prepared().await;
+    after_event(&engine, &runtime, container("running", 7, 0)).await;
+    runtime.begin_hold(task_id(1)).await.unwrap();
+    runtime.cancel_hold(task_id(1));
+    let seen = after_event(&engine, &runtime, container("exited", 7, 0)).await;
+    assert_eq!(reason(&seen), Some(&ExitReason::Code(0)));
+}
+
+#[tokio::test]
 async fn a_hold_ends_after_an_hour() {
     let (_engine, runtime) = held().await;
     let end = (runtime.shared.config.now)() + Duration::from_secs(3600);
