@@ -138,8 +138,10 @@ fn with_stop_reason(task: &Task, reported: &TaskStatus) -> TaskStatus {
 
 /// Returns the status after a report on the ports or the hold of a task that stays in the state running.
 fn updated_running(task: &Task, reported: &TaskStatus) -> Option<TaskStatus> {
+    // Requests that failed during a hold say nothing about the run that follows it.
+    let runs_again = task.status.is_held() && !reported.is_held();
     (task.is_wanted() && reported.updates_running(&task.status)).then(|| TaskStatus {
-        at: task.status.at,
+        at: if runs_again { reported.at } else { task.status.at },
         dependents_delay: task.status.dependents_delay,
         ..reported.clone()
     })
@@ -185,6 +187,14 @@ mod tests {
         assert!(!is_recorded(fixture::cluster(), &held("until one"), &held("until one")));
         assert!(is_recorded(fixture::cluster(), &held("until one"), &running));
         assert!(!is_recorded(fixture::oldest_cluster(), &running, &held("until noon")));
+    }
+
+    #[test]
+    fn a_task_runs_anew_from_the_end_of_its_hold() {
+        let mut task = fixture::task(1, &fixture::service(1, 1)).state(TaskState::Running).at(1);
+        task.status.set_message(TaskReason::Stopped.with("until noon"));
+        let running = TaskStatus::new(TaskState::Running, Timestamp::from_millis(9), "running");
+        assert_eq!(updated_running(&task, &running).unwrap().at, running.at);
     }
 
     #[test]

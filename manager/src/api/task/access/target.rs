@@ -11,7 +11,7 @@ use weft_proto::object::{NodeState, Task};
 use weft_proto::task_state::TaskState;
 
 fn runs(task: &Task) -> bool {
-    task.status.state == TaskState::Running
+    task.status.state == TaskState::Running && !task.status.is_held()
 }
 
 /// Finds a running task: any of a service, the one of a slot (`web.2`), or one by its ID.
@@ -116,6 +116,13 @@ mod tests {
         running_task(&world(), &Scope::Root, target)
             .map(|task| task.id)
             .map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn a_task_whose_container_is_stopped_does_not_run() {
+        let mut held = task(1, &service(1, 1)).state(TaskState::Running);
+        held.status.reason = Some(weft_proto::reason::TaskReason::Stopped);
+        assert!(!runs(&held));
     }
 
     #[test]
