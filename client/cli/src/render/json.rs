@@ -10,7 +10,7 @@ use std::io::Write;
 use weft_proto::time::Timestamp;
 
 /// Names of the fields that are times.
-const TIMES: [&str; 40] = [
+const TIMES: [&str; 41] = [
     "asked",
     "at",
     "born",
@@ -28,6 +28,7 @@ const TIMES: [&str; 40] = [
     "former_ttl_ends",
     "healthy_since",
     "held_until",
+    "last_skipped",
     "modified",
     "muted_until",
     "next_attempt_ms",

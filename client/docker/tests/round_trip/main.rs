@@ -11,9 +11,9 @@ use tower::ServiceExt;
 use weft_client::fake::{FakeCluster, FixedClock};
 use weft_docker::{Cluster, Engine};
 use weft_proto::{
-    BackupRepositoryId, BackupTargetId, SecretText, ServiceId, UserId, VolumeJobId, access, addr,
-    defaults, key, log_retention, migrate, name, object, problem, protocol, spec, time, window,
-    wire,
+    BackupRepositoryId, BackupTargetId, SecretText, ServiceId, TaskId, UserId, VolumeJobId, access,
+    addr, defaults, key, log_retention, migrate, name, object, problem, protocol, spec, time,
+    window, wire,
 };
 
 #[expect(dead_code, reason = "more kinds of objects than are needed here")]

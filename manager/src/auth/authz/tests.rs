@@ -267,6 +267,7 @@ fn stack_users_may_call_only_stack_aware_rpcs() {
             "Deployment",
             "Release",
             "RollbackStack",
+            "RunJob",
             "ListTasks",
             "Explain",
             "Access",

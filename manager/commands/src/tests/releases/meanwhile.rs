@@ -247,7 +247,8 @@ fn a_rollback_that_an_older_manager_has_stored_finds_a_service_that_was_once_cre
 
 #[test]
 fn a_change_while_the_release_is_in_the_queue_fails_it() {
-    let changes: [(fn(&mut World), &str); 3] = [
+    type Command = fn(&mut World);
+    let changes: [(Command, &str); 3] = [
         (World::give_web_a_hotfix, "environment.HOT (new)"),
         (|world| world.scale_web(2), "replicas"),
         (World::remove_web, "removed"),
