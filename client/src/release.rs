@@ -18,8 +18,18 @@ pub async fn history(
     client: &Client,
     stack: &str,
 ) -> Result<wire::ListReleasesResponse, RequestError> {
-    let request = wire::ListReleasesRequest { stack: stack.to_owned(), number: 0 };
+    let request = wire::ListReleasesRequest { stack: stack.to_owned(), ..Default::default() };
     client.send(&request, Control::list_releases).await
+}
+
+/// Returns the newest release of a stack, without its changes.
+pub async fn newest(
+    client: &Client,
+    stack: &str,
+) -> Result<Option<wire::ReleaseListing>, RequestError> {
+    let request =
+        wire::ListReleasesRequest { stack: stack.to_owned(), number: 0, without_changes: true };
+    Ok(client.send(&request, Control::list_releases).await?.releases.pop())
 }
 
 /// Returns one release with its progress.
@@ -28,15 +38,25 @@ pub async fn get(
     stack: &str,
     number: u64,
 ) -> Result<wire::ReleaseListing, RequestError> {
-    let request = wire::ListReleasesRequest { stack: stack.to_owned(), number };
-    Ok(client
-        .control()
-        .list_releases(request)
-        .await?
-        .into_inner()
-        .releases
-        .pop()
-        .unwrap_or_default())
+    poll(client, stack, number, &[]).await
+}
+
+/// The same for a caller that may know the `changes` from an earlier call. In a large stack, listing them
+/// is most of the manager's work.
+pub async fn poll(
+    client: &Client,
+    stack: &str,
+    number: u64,
+    changes: &[wire::ServiceDifference],
+) -> Result<wire::ReleaseListing, RequestError> {
+    let without_changes = !changes.is_empty();
+    let request = wire::ListReleasesRequest { stack: stack.to_owned(), number, without_changes };
+    let mut response = client.control().list_releases(request).await?.into_inner();
+    let mut release = response.releases.pop().unwrap_or_default();
+    if without_changes {
+        release.changes = changes.to_vec();
+    }
+    Ok(release)
 }
 
 /// Returns the state of a release; `None` if only newer clients know it.

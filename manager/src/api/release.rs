@@ -171,8 +171,9 @@ pub(super) async fn list(
     let specs = releases.iter().flat_map(|release| release.specs());
     let files: BTreeSet<String> =
         specs.flat_map(|(_, spec)| &spec.task.files).map(|it| it.name.to_string()).collect();
+    let describe = if request.without_changes { listing::progress } else { listing::release };
     Ok(wire::ListReleasesResponse {
-        releases: releases.iter().map(|it| listing::release(&view, &history, it, &seen)).collect(),
+        releases: releases.iter().map(|it| describe(&view, &history, it, &seen)).collect(),
         supported: true,
         files: files.into_iter().collect(),
     })

@@ -77,8 +77,9 @@ async fn poll(
     let mut advanced = begun;
     let (mut states, mut most_done) = (Vec::new(), 0);
     let mut least_interval = Duration::ZERO;
+    let mut changes = Vec::new();
     while let Some(left) = args.timeout().checked_sub(advanced.elapsed()) {
-        match timeout(left, release::get(client, stack.as_str(), number)).await {
+        match timeout(left, release::poll(client, stack.as_str(), number, &changes)).await {
             Ok(Ok(listed)) => {
                 screen.show(&listed)?;
                 let rests = release::state(&listed)
@@ -86,6 +87,7 @@ async fn poll(
                 if rests || args.detach && release::is_applied(&listed) {
                     return Ok(Some(listed));
                 }
+                changes = listed.changes;
                 let done: u32 = listed.steps.iter().chain(&listed.undo).map(|it| it.done).sum();
                 let now: Vec<_> =
                     listed.steps.into_iter().chain(listed.undo).map(|it| it.state).collect();

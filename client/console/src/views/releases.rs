@@ -51,7 +51,7 @@ pub(super) struct Rollback {
 
 /// Lists the releases, newest first.
 pub(super) async fn list(user: User, Path(stack): Path<String>) -> Result<Json<Vec<Release>>> {
-    let request = wire::ListReleasesRequest { stack, number: 0 };
+    let request = wire::ListReleasesRequest { stack, ..Default::default() };
     let releases =
         user.cluster.control().await?.list_releases(request).await?.into_inner().releases;
     let row = |listed: wire::ReleaseListing| Release {

@@ -21,6 +21,16 @@ pub fn release(
     release: &StackRelease,
     seen: &Observed,
 ) -> wire::ReleaseListing {
+    wire::ReleaseListing { changes: changes(release), ..progress(state, history, release, seen) }
+}
+
+/// The same without its changes.
+pub fn progress(
+    state: &State,
+    history: &History,
+    release: &StackRelease,
+    seen: &Observed,
+) -> wire::ReleaseListing {
     let is_current = history.current().is_some_and(|current| current.id == release.id);
     let overview = &Overview::of(state, release);
     let is_monitored = |step: &ReleaseStep| {
@@ -44,7 +54,6 @@ pub fn release(
         at_ms: source.at.as_millis(),
         message: source.message.clone(),
         commit: source.commit.clone(),
-        changes: changes(release),
         steps: steps(&release.services, release.direction() != Direction::UndoAfterFailure),
         undo: steps(&release.undo, true),
         cannot_return: obstacle(state, release).unwrap_or_default(),

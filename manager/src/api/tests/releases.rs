@@ -89,7 +89,7 @@ async fn a_release_that_is_larger_than_a_log_entry_is_rolled_out() {
 #[tokio::test]
 async fn the_releases_of_another_stack_are_not_listed() {
     let harness = harness(vec![stack_user(1, "blog", &[]).into()]);
-    let list = wire::ListReleasesRequest { stack: "shop".to_owned(), number: 0 };
+    let list = wire::ListReleasesRequest { stack: "shop".to_owned(), ..Default::default() };
     let listed = as_user(&harness, 1, async { harness.control.list_releases(rpc(list)).await });
     refused(listed.await, Code::PermissionDenied, &["blog"]);
 }

@@ -26,7 +26,7 @@ impl<'a> ClosedPort<'a> {
         tasks: &[&'a Task],
     ) -> Option<Self> {
         let may_fail = service.spec.update.failure_action != FailureAction::Continue;
-        if !(step.has_acted() && may_fail) {
+        if !(step.has_acted() && may_fail && tasks.iter().any(|task| task.is_running())) {
             return None;
         }
         let old =

@@ -33,9 +33,9 @@ impl Beginning {
     ) -> anyhow::Result<Beginning> {
         let file = stack.services.first().map(|service| Path::new(&*service.place.file));
         let dir = file.and_then(Path::parent).filter(|dir| dir.is_dir()).unwrap_or(Path::new("."));
-        let (history, commit) = tokio::join!(release::history(client, &stack.name), commit(dir));
+        let (newest, commit) = tokio::join!(release::newest(client, &stack.name), commit(dir));
         let commit = commit.unwrap_or_default();
-        Ok(Beginning { at, newest: history?.releases.pop(), commit })
+        Ok(Beginning { at, newest: newest?, commit })
     }
 }
 
