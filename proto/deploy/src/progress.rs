@@ -369,14 +369,7 @@ fn evaluate_slot(
         } else if !current(task) {
             progress.outdated += 1;
         } else if task.status.is_held() {
-            let stopped = format!("{}: {}", task.name(), why(task));
-            if task.meta.created_at >= goal.since || goal.is_dependency {
-                progress.reasons.push(stopped);
-            } else {
-                // Somebody else has stopped it, as for a backup, and nothing here needs it.
-                progress.done.insert(task.id);
-                progress.warnings.push(stopped);
-            }
+            progress.reasons.push(format!("{}: {}", task.name(), why(task)));
         } else if runs {
             progress.done.insert(task.id);
             if task.meta.created_at >= goal.since && !shows_readiness(service) {

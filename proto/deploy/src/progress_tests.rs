@@ -40,20 +40,13 @@ fn the_reason_for_a_pending_task_is_shown() {
 }
 
 #[test]
-fn a_stopped_container_is_waited_for_if_it_is_new_or_others_need_it() {
+fn a_stopped_container_does_not_count_as_running() {
     let service = service(1);
     let mut held = task(&service, 1, 1, TaskState::Running);
-    held.meta.created_at = Timestamp::from_millis(10);
-    held.status.reason = Some(TaskReason::Stopped);
-    held.status.message = "stopped".to_owned();
-    let progress = |since, is_dependency| {
-        let since = Timestamp::from_millis(since);
-        super::evaluate(&service, [&held], &Goal { since, is_dependency, ..Goal::of(&service) })
-    };
-    assert_eq!(progress(10, false).line(), "0/1 tasks running; web.1: stopped");
-    assert!(!progress(20, true).is_complete());
-    assert!(progress(20, false).is_complete());
-    assert_eq!(progress(20, false).warnings, ["web.1: stopped"]);
+    held.status.set_message(TaskReason::Stopped.with("stopped"));
+    let progress = evaluate(&service, &[held]);
+    assert!(!progress.is_complete());
+    assert_eq!(progress.line(), "0/1 tasks running; web.1: stopped");
 }
 
 #[test]

@@ -66,7 +66,7 @@ pub fn progress(
     }
 }
 
-/// Checks whether a job runs, or a task is starting and still has time, in the release that has its turn.
+/// Checks whether a job runs, or a task is starting or held and still has time, in the release that has its turn.
 fn is_working(state: &State, release: &StackRelease, seen: &Observed) -> bool {
     let open = state.open_releases(release.stack.as_str());
     let Some(current) = open.first().filter(|_| !release.state.has_ended()) else {
@@ -78,6 +78,7 @@ fn is_working(state: &State, release: &StackRelease, seen: &Observed) -> bool {
         let runs_once =
             step_tasks::is_working(state, step) && tasks.iter().any(|it| it.is_running());
         runs_once && !tasks.iter().any(|it| it.has_failed() && it.status.at > step.since)
+            || step_tasks::held(state, step).is_some()
             || replica::is_working(&tasks, step.since, seen.now)
     })
 }
@@ -184,6 +185,10 @@ fn step(
         }
     } else if step.state == StepState::Pending && step_tasks::is_working(state, step) {
         listing.progress = "waiting for its earlier run to finish".to_owned();
+    } else if step.state == StepState::Pending
+        && let Some(held) = step_tasks::held(state, step)
+    {
+        listing.progress = format!("waiting for {}: {}", held.name(), held.status.message);
     }
     listing
 }

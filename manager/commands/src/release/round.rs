@@ -64,8 +64,9 @@ impl Round<'_> {
         let replaced = state.service(step.id).filter(|old| {
             step::replaces(release, step, old) && step_tasks::live_tasks(state, old.id) > 0
         });
+        let waits = step_tasks::is_working(state, step) || step_tasks::held(state, step).is_some();
         match replaced {
-            _ if step_tasks::is_working(state, step) => Ok(Taken::without_changes(step.clone())),
+            _ if waits => Ok(Taken::without_changes(step.clone())),
             Some(old) if old.stopped => Ok(Taken::without_changes(step.clone())),
             Some(old) => self.applied(
                 ReleaseStep { stopped: true, ..step.clone() },

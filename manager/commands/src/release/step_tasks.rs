@@ -69,6 +69,12 @@ pub(super) fn is_working(state: &State, step: &ReleaseStep) -> bool {
     })
 }
 
+/// Returns a task whose container is stopped for now. A new one would write to its data, of which a tool
+/// may be making a backup.
+pub(super) fn held<'a>(state: &'a State, step: &ReleaseStep) -> Option<&'a Task> {
+    tasks(state, step.id).into_iter().find(|task| task.is_wanted() && task.status.is_held())
+}
+
 /// Checks whether a task that a step has caused may have executed its command.
 pub(super) fn has_started(state: &State, step: &ReleaseStep) -> bool {
     step.has_acted()

@@ -56,9 +56,8 @@ impl<'a> Facts<'a> {
             update,
             patient: step.awaited,
             min_run: Some(min_run),
-            // That matters only if it has no task, or a stopped one.
-            is_dependency: (wanted == 0 || tasks.iter().any(|task| task.status.is_held()))
-                && overview.is_dependency(&step.spec.name),
+            // That matters only if it has no task.
+            is_dependency: wanted == 0 && overview.is_dependency(&step.spec.name),
             shortage: step.shortage,
             started_run: step.role() == Role::Job && step.has_acted(),
         };
