@@ -1,6 +1,7 @@
 //! `weft service logs`, `weft stack logs` and `weft job logs`.
 
 mod context;
+mod last_lines;
 mod one_run;
 mod pretty;
 mod reconnect;
@@ -13,6 +14,7 @@ use crate::render::task::NodeNames;
 use crate::render::time;
 use clap::Args;
 use context::Matches;
+use last_lines::LastLines;
 use one_run::RunTasks;
 use reconnect::LogStream;
 use std::collections::{BTreeMap, BTreeSet};
@@ -158,6 +160,7 @@ pub(crate) async fn of_stack(context: &CliContext, args: StackLogsArgs) -> anyho
 pub(crate) async fn of_job(context: &CliContext, args: &JobLogsArgs) -> anyhow::Result<()> {
     let client = context.connect().await?.with_read_options(args.options.read);
     let (job, _) = fetch::service(&client, &args.target).await?;
+    one_run::check_has_run(&job, context.now())?;
     let mut request = request(&args.options, context.now());
     request.target = job.id.to_string();
     let tasks = RunTasks::select(&job, args.number, &mut request)?;
@@ -185,6 +188,7 @@ async fn show(
         services.iter().flat_map(|name| service_names::spellings(&request.stack, name)).collect();
     request.services = selected.iter().cloned().collect();
     request.read = client.read_options();
+    let mut last_lines = of_run.and_then(|_| LastLines::take_over(&mut request));
     let mut lines = LogStream::open(context, client, request).await?;
     let (mut is_incomplete, mut has_output) = (false, false);
     while let Some(line) = lines.next().await? {
@@ -211,8 +215,14 @@ async fn show(
         };
         for line in shown {
             has_output |= line.note.is_empty();
-            print(args, &sources, &line)?;
+            match &mut last_lines {
+                Some(last_lines) if line.note.is_empty() => last_lines.push(line),
+                Some(_) | None => print(args, &sources, &line)?,
+            }
         }
+    }
+    for line in last_lines.into_iter().flat_map(LastLines::into_lines) {
+        print(args, &sources, &line)?;
     }
     anyhow::ensure!(
         has_output || !is_incomplete,

@@ -1,14 +1,33 @@
 //! Selects the lines of one run from the log of a scheduled job, which nodes keep also for the tasks
 //! that the cluster has forgotten.
 
-use anyhow::Context;
+use crate::render::service::next_run;
+use crate::render::time;
+use anyhow::{Context, bail};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use weft_proto::object::{RunRecord, RunResult, Service};
+use weft_proto::time::Timestamp;
 use weft_proto::wire;
 
 /// How far a node's clock, which dates the lines, may differ from the leader's, which dates the runs.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(5 * 60);
+
+/// Fails with the time of the first run, if a scheduled job still waits for that.
+pub(super) fn check_has_run(job: &Service, now: Timestamp) -> anyhow::Result<()> {
+    if job.awaits_first_run()
+        && !job.stopped
+        && let Some(first) = next_run(job, now)
+    {
+        let name = &job.spec.name;
+        bail!(
+            "job {name} has not run yet: its first run is at {}, and \"weft job run {name}\" runs \
+             it now",
+            time::minute(first)
+        );
+    }
+    Ok(())
+}
 
 /// The tasks whose lines are shown, by ID.
 #[derive(Debug)]
@@ -67,8 +86,7 @@ impl RunTasks {
 mod tests {
     use super::*;
     use weft_proto::fixture;
-    use weft_proto::object::RunTrigger;
-    use weft_proto::time::Timestamp;
+    use weft_proto::object::{JobRun, RunTrigger};
 
     const HOUR: i64 = 3_600_000;
 
@@ -98,6 +116,18 @@ mod tests {
         let mut request = wire::ServiceLogsRequest { follow: true, ..Default::default() };
         assert_eq!(shown(Some(1), &mut request), [1]);
         assert!(!request.follow && request.since_ms < HOUR && request.until_ms > 2 * HOUR);
+    }
+
+    #[test]
+    fn a_job_that_has_not_run_says_when_it_will() {
+        let now = Timestamp::from_millis(HOUR);
+        let waiting = JobRun { closed: true, ..JobRun::new(0) };
+        let mut job = Service { run: Some(waiting), ..fixture::service(1, 1) };
+        job.spec.schedule = Some("30 4 * * *".parse().unwrap());
+        let error = check_has_run(&job, now).unwrap_err().to_string();
+        assert!(error.contains("first run is at 1970-01-01 04:30 UTC"), "{error}");
+        job.run = Some(JobRun::new(1));
+        check_has_run(&job, now).unwrap();
     }
 
     #[test]
