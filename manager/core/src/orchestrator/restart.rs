@@ -70,12 +70,14 @@ fn attempts_used_up(history: &SlotHistory, ended: &Task, policy: &RestartPolicy)
         && attempts(history, ended, policy) >= policy.max_attempts
 }
 
-/// Counts earlier tasks of the slot with the same spec that exited on their own. The window ends
-/// with `ended`, not now, so that the decision is stable.
+/// Counts earlier tasks of the slot that exited on their own: those of the same run of a job, which
+/// an update does not prolong, and otherwise those with the same spec. The window ends with `ended`,
+/// not now, so that the decision is stable.
 fn attempts(history: &SlotHistory, ended: &Task, policy: &RestartPolicy) -> u32 {
+    let is_job = ended.iteration > 0;
     let failed = history.tasks.iter().filter(|task| {
         task.id != ended.id
-            && task.spec == ended.spec
+            && (is_job || task.spec == ended.spec)
             && task.iteration == ended.iteration
             && matches!(
                 task.status.state,

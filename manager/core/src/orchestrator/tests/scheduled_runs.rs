@@ -149,3 +149,11 @@ fn the_time_limit_also_ends_a_run_that_began_without_a_record() {
     assert_eq!(results(&world), [(RunResult::TimedOut, 1)]);
     assert!(world.tasks().iter().all(|task| task.status.state.is_terminal()));
 }
+
+#[test]
+fn an_update_gives_a_failing_run_no_further_attempts() {
+    let mut world = world(&["fate v1 fails after 1s", "fate v2 fails after 1s", JOB, "tick 608s"]);
+    assert_eq!(results(&world), [(RunResult::Running, 2)]);
+    act(&mut world, &["update tidy command=v2", "tick 1m"]);
+    assert_eq!(results(&world), [(RunResult::Failed, 3)]);
+}
