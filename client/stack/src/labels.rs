@@ -1,6 +1,7 @@
 //! Reads labels, which are a map or a list.
 
 use crate::field::Field;
+use weft_proto::label::KnownLabel;
 use weft_proto::spec::{DOCKER_STACK_LABEL, KeptLabel, STACK_LABEL};
 use weft_proto::wire;
 
@@ -24,6 +25,22 @@ pub(crate) fn check_kept(field: Field<'_>) {
     }
 }
 
+/// Rejects the labels of a scheduled job that only its containers have. It would run at once, or
+/// without its time limit.
+pub(crate) fn check_misplaced(field: Field<'_>, spec: &wire::ServiceSpec) {
+    let Some(options) = spec.task.as_ref().and_then(|task| task.options.as_ref()) else {
+        return;
+    };
+    for key in [KnownLabel::Schedule.key(), KnownLabel::RunTimeout.key()] {
+        let is_set = options.labels.iter().any(|label| label.key == key && !label.value.is_empty());
+        if is_set && spec.labels.iter().all(|label| label.key != key) {
+            field.reject(format!(
+                "{key} has no effect as a label of the containers: move it to deploy.labels"
+            ));
+        }
+    }
+}
+
 pub(crate) fn label(key: &str, value: &str) -> wire::Label {
     wire::Label { key: key.to_owned(), value: value.to_owned() }
 }
@@ -39,6 +56,18 @@ pub(crate) fn of_stack(mut labels: Vec<wire::Label>, stack: &str) -> Vec<wire::L
 #[cfg(test)]
 mod tests {
     use crate::fixture::service;
+
+    #[test]
+    fn a_schedule_or_time_limit_that_only_the_containers_have_is_rejected() {
+        for label in ["weft.schedule=@daily", "weft.run-timeout=30m"] {
+            let keys = |own: &str| {
+                format!("labels: [{label}]\ndeploy: {{mode: replicated-job, labels: [{own}]}}")
+            };
+            let error = service(&keys("a=b")).unwrap_err();
+            assert!(error.contains("move it to deploy.labels"), "{error}");
+            service(&keys(label)).unwrap();
+        }
+    }
 
     #[test]
     fn an_unreadable_kept_label_is_rejected_at_its_place() {

@@ -148,6 +148,7 @@ pub(crate) fn read(entry: Field<'_>, scope: &Scope<'_>) -> Option<Service> {
     let mut devices = Devices::read(&mut fields);
     let dialect = Dialect::of(&mut fields);
     let stated = deploy::read(&mut fields, &mut spec, &mut devices);
+    labels::check_misplaced(fields.get("labels").unwrap_or(entry), &spec);
     let task = spec.task.get_or_insert_default();
     devices.read_runtime(&mut fields, &task.env);
     task.reserved_generic.extend(devices.generic);
