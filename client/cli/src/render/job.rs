@@ -69,6 +69,7 @@ pub(crate) fn table(rows: &[RunRow], now: Timestamp, whole: bool) -> String {
     let header = ["JOB", "RUN", "TRIGGER", "START", "DURATION", "ATTEMPTS", "RESULT", "REASON"];
     let line = |row: &RunRow| {
         let of_run = |text: String| if row.number.is_some() { text } else { String::new() };
+        let reason = beyond_exit_code(&row.reason, row.exit_code);
         let seconds = row.ended.unwrap_or(now).since(row.started).as_secs();
         [
             row.job.to_string(),
@@ -78,7 +79,7 @@ pub(crate) fn table(rows: &[RunRow], now: Timestamp, whole: bool) -> String {
             of_run(time::span(Duration::from_secs(seconds))),
             of_run(row.attempts.to_string()),
             with_exit_code(row.result, row.exit_code),
-            if whole { row.reason.clone() } else { shortened(&row.reason) },
+            if whole { reason.to_owned() } else { shortened(reason) },
         ]
     };
     table::table(header, rows.iter().map(line))
@@ -87,7 +88,14 @@ pub(crate) fn table(rows: &[RunRow], now: Timestamp, whole: bool) -> String {
 /// Says how a run has ended: `failed (exit code 3)`, `stopped: the job was stopped`.
 pub(crate) fn outcome(record: &RunRecord) -> String {
     let result = with_exit_code(record.result.name(), record.exit_code);
-    if record.reason.is_empty() { result } else { format!("{result}: {}", record.reason) }
+    let reason = beyond_exit_code(&record.reason, record.exit_code);
+    if reason.is_empty() { result } else { format!("{result}: {reason}") }
+}
+
+/// Returns a reason, unless it only repeats the exit code that is shown beside it.
+fn beyond_exit_code(reason: &str, code: Option<i32>) -> &str {
+    let repeats = code.is_some_and(|code| code != 0 && reason == format!("exit code {code}"));
+    if repeats { "" } else { reason }
 }
 
 fn with_exit_code(result: &str, code: Option<i32>) -> String {
@@ -102,6 +110,18 @@ mod tests {
     use super::*;
     use weft_proto::fixture;
     use weft_proto::object::RunResult;
+
+    #[test]
+    fn the_exit_code_of_a_failed_run_is_said_once() {
+        let failed = |reason: &str| RunRecord {
+            result: RunResult::Failed,
+            exit_code: Some(3),
+            reason: reason.to_owned(),
+            ..RunRecord::new(1, RunTrigger::Manual, Timestamp::from_millis(1))
+        };
+        assert_eq!(outcome(&failed("exit code 3")), "failed (exit code 3)");
+        assert_eq!(outcome(&failed("unhealthy")), "failed (exit code 3): unhealthy");
+    }
 
     #[test]
     fn the_next_run_comes_first_and_skipped_ones_before_the_run_that_held_them_up() {

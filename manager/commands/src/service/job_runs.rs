@@ -16,7 +16,12 @@ use weft_proto::time::Timestamp;
 pub fn start(state: &State, scope: &Scope, target: &str) -> Result<Decision<Service>, ApiError> {
     let old = lookup::service(state, scope, target)?;
     let name = &old.spec.name;
-    let refusal = if old.spec.schedule.is_none() {
+    let refusal = if !old.spec.mode.is_job() {
+        Some(format!(
+            "service {name} is not a job: \"weft job ls\" lists the scheduled jobs, and \"weft run\" \
+             runs a command once"
+        ))
+    } else if old.spec.schedule.is_none() {
         Some(format!(
             "service {name} is not a scheduled job: \"weft service restart {name}\" runs it again"
         ))
@@ -92,8 +97,11 @@ mod tests {
 
     #[test]
     fn only_a_started_scheduled_job_of_an_upgraded_cluster_runs_on_request() {
+        let mut unscheduled = job();
+        unscheduled.spec.schedule = None;
         for (cluster, service, expected) in [
-            (fixture::cluster(), fixture::service(1, 1), "is not a scheduled job"),
+            (fixture::cluster(), fixture::service(1, 1), "is not a job"),
+            (fixture::cluster(), unscheduled, "is not a scheduled job"),
             (fixture::cluster(), Service { stopped: true, ..job() }, "is stopped"),
             (fixture::oldest_cluster(), job(), "until all nodes run"),
         ] {

@@ -28,17 +28,17 @@ pub(super) fn problem(state: &State, job: &Service, now: Timestamp) -> Option<Pr
             .because([format!("Its run of {began} was stopped: {}.", record.reason)])
             .remedy(
                 "Its output may say why. If it needs longer, raise its time limit.",
-                &format!("weft job logs {name} {number}"),
+                &logs_command(job, number),
             );
         return Some(timed_out);
     }
-    let logs = format!("weft service logs {name}");
     let replicas = replicas(state, job);
     // The next scheduled run does not end the problem by starting, only by succeeding.
     let first_run = run.iteration.saturating_sub(job.spec.schedule.is_some().into());
     let outcomes = replicas.values().filter_map(|replica| replica.exited.last());
     let failed = outcomes.filter(|task| task.has_failed() && task.iteration >= first_run);
     if let Some(task) = failed.max_by_key(|task| task.status.at) {
+        let logs = logs_command(job, task.iteration);
         return Some(problem("is failing", task).remedy("Its output may say why.", &logs));
     }
     let wanted = || replicas.values().flat_map(|replica| &replica.wanted);
@@ -57,8 +57,34 @@ pub(super) fn problem(state: &State, job: &Service, now: Timestamp) -> Option<Pr
         || now.since(run.started) >= schedule.next_after(next)?.since(next);
     let task = wanted().next().filter(|_| is_late)?;
     let began = run.started.rfc3339();
+    let logs = logs_command(job, run.iteration);
     let overdue = problem("has not finished in time", task)
         .because([format!("Its run of {began} has not ended, so scheduled runs are skipped.")])
         .remedy("If it hangs, stop and start it. If it needs longer, change its schedule.", &logs);
     Some(overdue)
+}
+
+/// Returns the command that shows the output of a run. Only a recorded one can be singled out.
+fn logs_command(job: &Service, number: u64) -> String {
+    let name = &job.spec.name;
+    if job.runs.iter().any(|record| record.number == number) {
+        format!("weft job logs {name} {number}")
+    } else {
+        format!("weft service logs {name}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture;
+    use weft_proto::object::RunRecord;
+
+    #[test]
+    fn the_remedy_shows_the_log_of_one_run_if_that_is_recorded() {
+        let runs = vec![RunRecord::new(4, RunTrigger::Schedule, Timestamp::from_millis(1))];
+        let job = Service { runs, ..fixture::service(1, 1) };
+        assert_eq!(logs_command(&job, 4), "weft job logs svc1 4");
+        assert_eq!(logs_command(&job, 3), "weft service logs svc1");
+    }
 }
