@@ -69,7 +69,6 @@ pub(crate) fn table(rows: &[RunRow], now: Timestamp, whole: bool) -> String {
     let header = ["JOB", "RUN", "TRIGGER", "START", "DURATION", "ATTEMPTS", "RESULT", "REASON"];
     let line = |row: &RunRow| {
         let of_run = |text: String| if row.number.is_some() { text } else { String::new() };
-        let reason = beyond_exit_code(&row.reason, row.exit_code);
         let seconds = row.ended.unwrap_or(now).since(row.started).as_secs();
         [
             row.job.to_string(),
@@ -78,8 +77,8 @@ pub(crate) fn table(rows: &[RunRow], now: Timestamp, whole: bool) -> String {
             time::minute(row.started),
             of_run(time::span(Duration::from_secs(seconds))),
             of_run(row.attempts.to_string()),
-            with_exit_code(row.result, row.exit_code),
-            if whole { reason.to_owned() } else { shortened(reason) },
+            with_exit_code(row.result, row.exit_code.filter(|_| row.reason.is_empty())),
+            if whole { row.reason.clone() } else { shortened(&row.reason) },
         ]
     };
     table::table(header, rows.iter().map(line))
@@ -87,15 +86,13 @@ pub(crate) fn table(rows: &[RunRow], now: Timestamp, whole: bool) -> String {
 
 /// Says how a run has ended: `failed (exit code 3)`, `stopped: the job was stopped`.
 pub(crate) fn outcome(record: &RunRecord) -> String {
-    let result = with_exit_code(record.result.name(), record.exit_code);
-    let reason = beyond_exit_code(&record.reason, record.exit_code);
-    if reason.is_empty() { result } else { format!("{result}: {reason}") }
-}
-
-/// Returns a reason, unless it only repeats the exit code that is shown beside it.
-fn beyond_exit_code(reason: &str, code: Option<i32>) -> &str {
-    let repeats = code.is_some_and(|code| code != 0 && reason == format!("exit code {code}"));
-    if repeats { "" } else { reason }
+    let result = record.result.name();
+    // The reason of a task that has exited names its exit code.
+    if record.reason.is_empty() {
+        with_exit_code(result, record.exit_code)
+    } else {
+        format!("{result}: {}", record.reason)
+    }
 }
 
 fn with_exit_code(result: &str, code: Option<i32>) -> String {
@@ -119,8 +116,8 @@ mod tests {
             reason: reason.to_owned(),
             ..RunRecord::new(1, RunTrigger::Manual, Timestamp::from_millis(1))
         };
-        assert_eq!(outcome(&failed("exit code 3")), "failed (exit code 3)");
-        assert_eq!(outcome(&failed("unhealthy")), "failed (exit code 3): unhealthy");
+        assert_eq!(outcome(&failed("exit code 3")), "failed: exit code 3");
+        assert_eq!(outcome(&failed("")), "failed (exit code 3)");
     }
 
     #[test]
