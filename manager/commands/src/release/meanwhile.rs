@@ -70,7 +70,11 @@ pub(super) fn check_queue(state: &State, waiting: &StackRelease, started: &mut S
                 let steps = ahead.iter().flat_map(|it| [&it.services, &it.undo]);
                 let taken: Vec<_> =
                     steps.filter_map(|it| it.named(&name)).filter(|it| it.has_acted()).collect();
-                if turn.is_as_found_by(found) || taken.iter().any(|it| turn.is_as_left_by(it)) {
+                let is_known =
+                    turn.is_as_found_by(found) || taken.iter().any(|it| turn.is_as_left_by(it));
+                if turn.undoes_scaling_since(found, &taken) {
+                    Some(turn.describe(found, found.before.as_ref()))
+                } else if is_known && !taken.last().is_some_and(|it| turn.is_undone_by_user(it)) {
                     None
                 } else if let Some(last) = taken.last() {
                     Some(turn.describe(last, last.content()))
@@ -188,6 +192,30 @@ impl Turn<'_> {
                 || self.has_gone_back_by_itself(taken, &written))
     }
 
+    /// Checks whether a user has rolled back what a step has written, which also leaves a known spec.
+    fn is_undone_by_user(&self, taken: &ReleaseStep) -> bool {
+        let update = self.service.and_then(|service| service.update.as_ref());
+        update.is_some_and(|it| it.state.is_rollback() && !it.automatic)
+            && !self.has(&members::written_spec(taken))
+    }
+
+    /// Checks whether the step would undo a scaling that the `taken` steps have only carried along.
+    fn undoes_scaling_since(&self, found: &ReleaseStep, taken: &[&ReleaseStep]) -> bool {
+        let Some((service, before)) = self.service.zip(found.before.as_ref()) else { return false };
+        self.undoes_scaling(&service.spec)
+            && before.mode != service.spec.mode
+            && taken.iter().all(|it| it.keeps_replicas)
+    }
+
+    /// Checks whether the step sets another number of replicas than the `current` one.
+    fn undoes_scaling(&self, current: &ServiceSpec) -> bool {
+        let step = self.step;
+        step.goal == StepGoal::Deploy
+            && !step.keeps_replicas
+            && !self.goes_back
+            && step.spec.mode != current.mode
+    }
+
     fn has_id_of(&self, step: &ReleaseStep) -> bool {
         self.service.is_some_and(|service| service.id == step.id)
     }
@@ -214,11 +242,8 @@ impl Turn<'_> {
         if step.keeps_digest || current.labels.contains_key(FOLLOW_TAG_LABEL) {
             keep_digest(&mut spec, current);
         }
-        let undoes_scaling = step.goal == StepGoal::Deploy
-            && !step.keeps_replicas
-            && !self.goes_back
-            && step.spec.mode != current.mode;
-        members::same_content(&spec, current) && (!undoes_scaling || spec.mode == current.mode)
+        members::same_content(&spec, current)
+            && (!self.undoes_scaling(current) || spec.mode == current.mode)
     }
 
     /// Says how the service differs from the one of an `earlier` step, which had the `expected` spec.

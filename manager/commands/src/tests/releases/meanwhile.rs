@@ -295,3 +295,26 @@ fn a_client_that_has_read_an_outdated_service_has_to_read_it_again() {
     refused(world.submit(outdated), ErrorKind::Aborted, &["web"]);
     world.submit(after_reading(&world)).unwrap();
 }
+
+#[test]
+fn a_queued_release_undoes_no_scaling_that_the_one_ahead_has_carried_along() {
+    let mut world = during_a_migration(unscaled);
+    assert_eq!(world.submit(request(vec![plain("web", "v3")])).unwrap(), 3);
+    world.scale_web(2);
+    assert_ne!(world.outcome(3), "succeeded");
+    world.assert_step_failed(3, "web", "replicas");
+    assert_eq!(world.service_named("web").spec.mode, Mode::Replicated { replicas: 2 });
+}
+
+#[test]
+fn a_queued_release_does_not_overwrite_a_rollback_of_what_the_one_ahead_has_written() {
+    let mut world = World::with(vec![plain("web", "v1")]);
+    world.submit(request(vec![plain("web", "v2")])).unwrap();
+    world.pass(2);
+    assert_eq!(world.submit(request(vec![plain("web", "v3")])).unwrap(), 3);
+    let rollback = crate::service::rollback(&world.view(), &Scope::Root, "web", 0).unwrap();
+    world.write(rollback.changes);
+    assert_ne!(world.outcome(3), "succeeded");
+    world.assert_step_failed(3, "web", "another command");
+    assert_eq!(world.running(), "web:v1");
+}
