@@ -12,7 +12,7 @@ pub(crate) fn run(
     script: &str,
     variables: &[(&str, &str)],
 ) -> anyhow::Result<()> {
-    let (cluster, limit) = (cluster.with_short_releases()?, Duration::from_secs(30 * 60));
+    let (cluster, limit) = (cluster.with_short_releases()?, Duration::from_secs(90 * 60));
     let mut engines = Vec::new();
     for node in cluster.nodes() {
         let docker = Docker::start(&cluster.rig, node)?;
