@@ -1,5 +1,6 @@
 #!/bin/sh
-# Lints the shell, Python and JavaScript files, and checks the types of those outside tests/. Called by `make verify`.
+# Lints the shell, Python and JavaScript files, and checks the types of those outside tests/, and of the console's
+# checks. Called by `make verify`.
 set -eu
 cd "$(dirname "$0")/../.."
 
@@ -12,6 +13,9 @@ scripts() {
 scripts sh | xargs -r shellcheck --shell sh --external-sources
 scripts py | xargs -r flake8 --max-line-length 120 --extend-ignore E203
 scripts py | grep -v '^tests/' | xargs -r mypy --strict --cache-dir /dev/null
+# Debian's Selenium has types for only some of its functions.
+mypy --strict --allow-untyped-calls --no-warn-return-any --cache-dir /dev/null \
+    tests/browser/everything.py tests/browser/walk.py tests/browser/console
 
 # Debian's ESLint cannot parse the page's JavaScript. tsc checks the files that ask for it, and reads what they import.
 tools=target/javascript
