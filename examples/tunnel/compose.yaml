@@ -10,10 +10,6 @@ services:
       VPN_SERVICE_PROVIDER: mullvad
       VPN_TYPE: wireguard
       WIREGUARD_ADDRESSES: ${VPN_ADDRESS:-10.64.0.2/32}
-      # Its firewall blocks everything else outside the tunnel.
-      FIREWALL_INPUT_PORTS: 8080
-    # The provider's resolver, for lookups before the client has rewritten resolv.conf.
-    dns: 10.64.0.1
     secrets: [wireguard_private_key]
     # Ports belong to the service that has the network.
     ports: ["8080:8080"]

@@ -2,6 +2,7 @@
 
 use crate::dns::{ResolvConf, host_resolv_conf, task_resolv_conf};
 use crate::service_view::derived_ipv6;
+use crate::task::gateway::{LONE_ADDRESS, has_gateway};
 use std::fmt::Write;
 use std::net::{IpAddr, Ipv4Addr};
 use weft_desired::Desired;
@@ -50,7 +51,8 @@ pub fn task_files(
         own.extend(ipv6.map(IpAddr::V6));
     }
     if own.is_empty() {
-        own.extend(task.ingress_addr.map(IpAddr::V4));
+        let behind_gateway = has_gateway(task).then(|| LONE_ADDRESS.addr());
+        own.extend(behind_gateway.or(task.ingress_addr).map(IpAddr::V4));
     }
     let mut known = attached.filter_map(|network| desired.networks.get(&network.id));
     let resolves_external = task.spec.networks.is_empty() || known.any(|network| !network.internal);

@@ -6,7 +6,8 @@
 //!
 //! - [`encryption`]: the WireGuard tunnel between nodes.
 //! - [`overlay`]: one namespace per network, with a bridge, a VXLAN device and anti-spoofing rules.
-//! - [`task`]: one namespace per task, with its links, its virtual IPs and its DNS resolver.
+//! - [`task`]: one namespace per task, with its links, its virtual IPs and its DNS resolver. A VPN
+//!   gets a second one as its [gateway](task::gateway).
 //! - [`ingress`]: the routing mesh for published ports, and the tasks' outbound traffic.
 //!
 //! Between rounds:
@@ -40,6 +41,7 @@ pub mod firewall;
 pub mod fixture;
 pub mod host_network;
 pub mod ingress;
+mod ipv6_relay;
 pub mod kernel_settings;
 pub mod kernel_tables;
 mod lost_tasks;
@@ -61,5 +63,5 @@ pub use mac::mac_of;
 pub use netns_paths::NetnsPaths;
 pub use service_view::{addresses, derived_ipv6, virtual_addresses};
 
-/// Interface inside a task's namespace for published ports and egress.
+/// Interface for published ports and egress, in a task's namespace or in that of its gateway.
 const EXT0: &str = "ext0";

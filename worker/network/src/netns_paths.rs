@@ -26,6 +26,11 @@ impl NetnsPaths {
         self.dir.join(format!("task-{task}"))
     }
 
+    /// Returns the path of the namespace of a task's gateway.
+    pub fn gateway(&self, task: TaskId) -> PathBuf {
+        self.dir.join(format!("gateway-{task}"))
+    }
+
     /// Returns the path of the file which shows that a task's namespace is that of a standalone
     /// container.
     pub fn borrowed_marker(&self, task: TaskId) -> PathBuf {
@@ -41,6 +46,12 @@ impl NetnsPaths {
     pub fn task_at(path: &Path) -> Option<TaskId> {
         let name = path.file_name()?.to_str()?;
         name.strip_prefix("task-")?.parse().ok()
+    }
+
+    /// Parses the task out of the path of its gateway's namespace.
+    pub fn gateway_at(path: &Path) -> Option<TaskId> {
+        let name = path.file_name()?.to_str()?;
+        name.strip_prefix("gateway-")?.parse().ok()
     }
 
     /// Parses the network out of the path of its namespace.

@@ -3,17 +3,18 @@
 
 use super::service_view::ServiceViews;
 pub use super::service_view::ViewCache;
+use super::task::gateway::GatewayPlan;
 use super::task::vip::TaskVips;
 use super::{mac_of, service_view};
 use crate::dns::DnsTable;
-use ipnet::IpNet;
+use ipnet::{IpNet, Ipv4Net};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 use weft_desired::Desired;
 use weft_kernel::netlink::Mac;
-use weft_proto::addr::Vni;
-use weft_proto::assignment::NetworkRecord;
+use weft_proto::addr::{IngressSlice, Vni};
+use weft_proto::assignment::{NetworkRecord, PeerRecord};
 use weft_proto::defaults::VXLAN_PORT;
 use weft_proto::object::Task;
 use weft_proto::{NetworkId, NodeId, Shared, TaskId};
@@ -157,6 +158,8 @@ pub struct TaskNet {
     /// True if its programs may set firewall rules in the namespace. It then starts with IPv4 forwarding
     /// on, as a VPN server does under Docker.
     pub own_firewall: bool,
+    /// Its router to the outside; `None` if it has a link to the routing mesh itself.
+    pub gateway: Option<GatewayPlan>,
 }
 
 /// Services that a task can reach. Tasks on the same networks share the view.
@@ -211,7 +214,10 @@ pub fn node_networks(
     let mut ports: BTreeMap<NetworkId, BTreeMap<TaskId, Port>> = BTreeMap::new();
     for task in tasks.values() {
         let net = links(here, task, networks, desired)
-            .map(|links| task_net(task, links, networks, &mut views));
+            .map(|links| TaskNet {
+            gateway: gateway(here, task, &links, networks, desired),
+            ..task_net(task, links, networks, &mut views)
+        });
         for link in net.iter().flat_map(|net| &net.links) {
             ports.entry(link.network).or_default().insert(task.id, link.port);
         }
@@ -337,6 +343,21 @@ fn links(
         .collect()
 }
 
+fn gateway(
+    here: &LocalNode,
+    task: &Task,
+    links: &[TaskLink],
+    networks: &BTreeMap<NetworkId, NetworkRecord>,
+    desired: &Desired,
+) -> Option<GatewayPlan> {
+    super::task::has_gateway(task).then(|| {
+        let is_internal = |link: &TaskLink| networks.get(&link.network).is_some_and(|it| it.internal);
+        let slices = desired.peers.values().flat_map(PeerRecord::slices).map(IngressSlice::net);
+        let mtu = here.tunnel.as_ref().map_or(here.mtu, |tunnel| tunnel.mtu);
+        GatewayPlan::new(links, is_internal, Ipv4Net::aggregate(&slices.collect()), mtu)
+    })
+}
+
 fn task_net(
     task: &Task,
     links: Vec<TaskLink>,
@@ -356,6 +377,7 @@ fn task_net(
         standalone: task.standalone.is_some(),
         shared: task.spec.options.shares_network,
         own_firewall: super::task::may_have_firewall(task),
+        gateway: None,
     };
     if task.stack.is_none() {
         net.services.vips.callers = Arc::default();

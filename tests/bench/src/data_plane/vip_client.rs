@@ -46,6 +46,7 @@ impl VipClient {
                 standalone: false,
                 shared: false,
                 own_firewall: false,
+                gateway: None,
             },
             balancer,
             number,

@@ -60,11 +60,10 @@ impl Disturbance {
                 create(options, "sleep infinity")
             }
             Self::UnattachedTask => {
-                let options =
-                    "--publish 9903:80 --constraint node.hostname==n2 --cap-add NET_ADMIN";
-                create(options, SERVER)?;
+                create("--publish 9903:80 --constraint node.hostname==n2", SERVER)?;
                 let task = site.service_containers(name)?.pop().context("it has no container")?;
-                task.engine.run(&["exec", "--user", "0", &task.id, "sh", "-c", TAKE_LINK])?;
+                let exec = ["exec", "--privileged", "--user", "0", &task.id, "sh", "-c", TAKE_LINK];
+                task.engine.run(&exec)?;
                 // A new daemon attaches every task again.
                 site.restart_daemon("n2")?;
                 poll::until(TIMEOUT, || has_unattached_task(site).then_some(()))

@@ -94,7 +94,7 @@ fn a_vpn_keeps_its_settings_through_a_restart_and_its_clients_reach_services() -
     let cluster = start("vpn", 0)?;
     let node = cluster.first_manager();
     create(&cluster, "web", "weft whoami")?;
-    create(&cluster, "vpn --cap-add ALL --sysctl net.ipv4.ip_forward=1 -p 8000:8000", TUNNEL)?;
+    create(&cluster, "vpn --cap-add ALL --sysctl net.ipv4.ip_forward=1", TUNNEL)?;
     let exec = |script: &str| node.weft_ok(&["exec", "vpn", "--", "sh", "-ec", script]);
     let settings = "cat /proc/sys/net/ipv4/ip_forward; ip route show default";
     let before = exec(settings)?;
@@ -107,9 +107,48 @@ fn a_vpn_keeps_its_settings_through_a_restart_and_its_clients_reach_services() -
         exec("nsenter -t $(cat /tmp/client) -n curl -fsS -m 20 http://$(dig +short web):8000/")?;
     ensure!(page.contains("web.1"), "{page}");
 
-    exec("ip addr flush ext0")?;
-    cluster.wait_for_responses(cluster.nodes(), 8000)?;
-    assert_eq!(exec(settings)?, before);
+    exec("ip route del default; ip addr flush eth0")?;
+    let has_address = || exec("ip -4 addr show eth0").ok().filter(|it| it.contains("inet"));
+    cluster.wait("the task's address", has_address)?;
+    create(&cluster, "last", "sleep 999")?;
+    assert_eq!(exec("ip route show default")?, "");
+    cluster.down()
+}
+
+#[test]
+fn a_task_that_can_change_its_network_has_one_link_and_no_ipv6_but_ipv6_clients()
+-> anyhow::Result<()> {
+    let cluster = start("onelink", 0)?;
+    let node = cluster.first_manager();
+    let answer = "SYSTEM:'read line; echo from $SOCAT_PEERADDR'";
+    let server =
+        format!("socat -t9 UDP4-RECVFROM:7,fork {answer} & socat -t9 TCP4-LISTEN:7,fork {answer}");
+    create(&cluster, "vpn --cap-add NET_ADMIN -p 8001:7 -p 8001:7/udp", &server)?;
+    let lone = "service create --name lone --cap-add NET_ADMIN -p 8002:7 -p 8002:7/udp -- sh -ec";
+    node.weft_ok(&Vec::from_iter(lone.split(' ').chain([server.as_str()])))?;
+
+    for (task, port) in [("vpn.1", 8001), ("lone.1", 8002)] {
+        assert_eq!(sh(&cluster, task, "ip -br link | grep -o '^e[a-z0-9]*'")?, "eth0");
+        assert_eq!(
+            sh(&cluster, task, "ip -6 route show table all | grep -v 'dev lo' || true")?,
+            ""
+        );
+        let gateway = sh(&cluster, task, "ip route show default | cut -d' ' -f3")?;
+        let route = format!("default via {gateway} dev eth0");
+        assert_eq!(sh(&cluster, task, "ip route show default")?, route);
+        for protocol in ["TCP", "UDP"] {
+            let call = |to: &str| format!("echo | socat -t2 - {protocol}:{to}:{port}");
+            let by_ipv4 = call(&node.addr().to_string());
+            let expected = format!("from {}\n", cluster.client.addr());
+            cluster.wait(&by_ipv4, || {
+                cluster.client.sh_ok(&["sh", "-c", &by_ipv4]).ok().filter(|it| *it == expected)
+            })?;
+            let (by_ipv6, expected) = (call("[::1]"), format!("from {gateway}\n"));
+            cluster.wait(&by_ipv6, || {
+                node.sh_ok(&["sh", "-c", &by_ipv6]).ok().filter(|it| *it == expected)
+            })?;
+        }
+    }
     cluster.down()
 }
 
@@ -136,6 +175,7 @@ fn a_vpn_client_reaches_services_after_it_has_taken_over_an_address() -> anyhow:
     let before = addresses()?;
     weft(&cluster, "service update --force vpn")?;
     assert_eq!(addresses()?, before);
+    ensure!(sh(&cluster, "vpn.1", "ip route show default")?.ends_with("dev eth0"));
     ensure!(sh(&cluster, "vpn.1", "curl -fsS -m 20 http://web:8000/")?.contains("web.1"));
     cluster.down()
 }

@@ -7,10 +7,12 @@ use crate::node_networks::{NodeNetworks, Overlay, TaskNet};
 use crate::overlay::OverlayDevices;
 use crate::rules::TableSync;
 use crate::task::Resolver;
+use crate::task::gateway::Gateway;
 use crate::task::vip::{Balancer, update_balancers};
 use crate::{overlay, task};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use weft_desired::Desired;
 use weft_kernel::netns::Netns;
 use weft_proto::object::VipBackend;
 use weft_proto::{NetworkId, TaskId};
@@ -50,6 +52,7 @@ impl OverlayHandle {
 #[derive(Debug)]
 pub(super) struct TaskNetHandle {
     pub(super) netns: Netns,
+    pub(super) gateway: Option<Gateway>,
     pub(super) resolver: Option<Resolver>,
     /// The configuration applied last; `None` after a partial failure, or when it may be stale.
     pub(super) applied: Option<TaskNet>,
@@ -57,15 +60,30 @@ pub(super) struct TaskNetHandle {
 }
 
 impl TaskNetHandle {
-    pub(super) fn new(netns: Netns, backend: VipBackend) -> Self {
+    pub(super) fn new(netns: Netns, gateway: Option<Gateway>, backend: VipBackend) -> Self {
         let balancer = Balancer::new(netns.clone(), backend);
-        Self { netns, resolver: None, applied: None, balancer }
+        Self { netns, gateway, resolver: None, applied: None, balancer }
     }
 
     /// Returns true if nothing but services can differ from `net`. They change with each task that
     /// starts or stops anywhere on its networks.
     fn is_attached(&self, net: &TaskNet) -> bool {
-        self.balancer.is_synced() && self.applied.as_ref().is_some_and(|it| it.links == net.links)
+        let is_alike = |it: &TaskNet| it.links == net.links && it.gateway == net.gateway;
+        self.balancer.is_synced() && self.applied.as_ref().is_some_and(is_alike)
+    }
+
+    /// Returns the namespace that gets the task's link to the routing mesh.
+    pub(super) fn mesh_netns(&self) -> &Netns {
+        self.gateway.as_ref().map_or(&self.netns, Gateway::netns)
+    }
+
+    /// Has its gateway serve the IPv6 clients of the task's ports.
+    pub(super) fn relay_ports(&mut self, desired: &Desired) {
+        if let (Some(gateway), Some(net)) = (&mut self.gateway, &self.applied)
+            && let (Some(plan), Some(task)) = (&net.gateway, desired.tasks.get(&net.id))
+        {
+            gateway.relay(plan, &desired.targets(task));
+        }
     }
 }
 
@@ -107,7 +125,8 @@ async fn apply(
     if !held.is_attached(net) {
         held.applied = None;
         // Boxed, because most calls do not get here, and the future is large.
-        Box::pin(task::attach(&held.netns, &mut held.balancer, net, overlays, backend)).await?;
+        let (netns, gateway) = (&held.netns, held.gateway.as_ref());
+        Box::pin(task::attach(netns, gateway, &mut held.balancer, net, overlays, backend)).await?;
     }
     held.applied = Some(net.clone());
     if held.resolver.is_none() {

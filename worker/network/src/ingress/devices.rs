@@ -2,11 +2,10 @@
 //! namespace, and the VXLAN device between the ingress namespaces of all nodes.
 
 use std::net::IpAddr;
-use std::time::Duration;
 
 use ipnet::IpNet;
 use weft_kernel::netlink::{
-    AddressCache, AddressOptions, Alias, Device, Family, IfName, Netlink, NetlinkError, OperState,
+    AddressCache, AddressOptions, Alias, Device, Family, IfName, Netlink, NetlinkError,
     VethEnd, Vni, VxlanSpec, vxlan_overhead,
 };
 use weft_kernel::netns::Netns;
@@ -23,11 +22,6 @@ use super::routes::derived_ipv6;
 
 /// Largest IP packet in bytes, for an underlay that is a loopback.
 const MAX_PACKET: u32 = 65535;
-
-/// Polls of a link's carrier, for three seconds in total: the kernel's link watcher reports up to
-/// one second late.
-const CARRIER_POLLS: u32 = 600;
-const CARRIER_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Network devices of the routing mesh.
 #[derive(Clone, Debug)]
@@ -73,9 +67,9 @@ pub(super) async fn host_underlay(
     })
 }
 
-/// Configures a new ingress namespace, which starts with the host's values: enables forwarding, and
+/// Configures a new namespace that routes, which starts with the host's values: enables forwarding, and
 /// disables the reverse path filter because replies do not follow the main routing table.
-pub(super) fn set_netns_sysctls(inner: &Netns) -> Result<(), SysctlError> {
+pub(crate) fn set_router_sysctls(inner: &Netns) -> Result<(), SysctlError> {
     for (key, value) in [
         ("net/ipv4/ip_forward", "1"),
         ("net/ipv4/conf/all/rp_filter", "0"),
@@ -210,7 +204,7 @@ pub(super) async fn delete_own_link(netlink: &Netlink, name: &IfName) -> Result<
 }
 
 /// Sets a link up, unless it is up already.
-pub(super) async fn ensure_up(device: &Device) -> Result<(), NetlinkError> {
+pub(crate) async fn ensure_up(device: &Device) -> Result<(), NetlinkError> {
     if device.observe().await?.up {
         return Ok(());
     }
@@ -220,17 +214,14 @@ pub(super) async fn ensure_up(device: &Device) -> Result<(), NetlinkError> {
 /// Waits until a link has a carrier. The kernel reports it shortly after both ends are up, and
 /// silently drops packets sent before.
 pub(super) async fn wait_for_carrier(device: &Device) -> Result<(), MeshError> {
-    for _ in 0..CARRIER_POLLS {
-        if device.observe().await?.oper == OperState::Up {
-            return Ok(());
-        }
-        tokio::time::sleep(CARRIER_POLL_INTERVAL).await;
+    if crate::task::links::wait_for_carrier(device).await? {
+        return Ok(());
     }
     Err(MeshError::NoCarrier(device.name().clone()))
 }
 
 /// Sets the only address of a link within the address's family.
-pub(super) async fn set_only_address(device: &Device, wanted: IpNet) -> Result<(), NetlinkError> {
+pub(crate) async fn set_only_address(device: &Device, wanted: IpNet) -> Result<(), NetlinkError> {
     let mut there = false;
     for found in device.addresses().await? {
         if found.net == wanted {

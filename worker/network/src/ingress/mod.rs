@@ -61,6 +61,7 @@ use crate::router_ports;
 use crate::rules::{Ruleset, TableChange, TableSync};
 use weft_desired::Desired;
 
+pub(crate) use devices::{ensure_up, set_only_address, set_router_sysctls};
 pub use error::OpenError;
 pub use path_check::{MeshPath, PathEnd, check_path};
 pub use port_status::{PortStatus, port_status};
@@ -378,7 +379,7 @@ impl Ingress {
         let inner = match open {
             Some(inner) => inner,
             None => {
-                devices::set_netns_sysctls(&netns)?;
+                set_router_sysctls(&netns)?;
                 IngressNetns {
                     id,
                     netlink: Netlink::open(&netns)?,

@@ -66,8 +66,8 @@ pub async fn ensure(
 }
 
 /// Disables `br_netfilter` in the namespace, which another program may have enabled by default.
-/// There are no rules for routed packets here, and each packet would pay for it.
-fn disable_bridge_netfilter(netns: &Netns) -> Result<(), SysctlError> {
+/// No rule here is meant for bridged packets, and each would pay for it.
+pub(crate) fn disable_bridge_netfilter(netns: &Netns) -> Result<(), SysctlError> {
     for kind in ["iptables", "ip6tables", "arptables"] {
         let key = format!("net/bridge/bridge-nf-call-{kind}");
         if sysctl::get(netns, &key).is_ok_and(|shown| shown != "0") {

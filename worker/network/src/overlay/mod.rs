@@ -10,6 +10,7 @@ mod path_check;
 mod plan;
 mod update;
 
+pub(crate) use apply::disable_bridge_netfilter;
 pub use apply::{OverlayDevices, delete_tunnel, ensure, remove, sync_forwarding};
 pub use observe::{attached_tasks, open, traffic};
 pub use path_check::{PathEnd, missing_path_elements};

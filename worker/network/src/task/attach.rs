@@ -1,5 +1,7 @@
 //! Attaches a task's namespace to its networks: veth pairs, addresses and load balancing rules.
 
+use super::gateway::{Gateway, GatewayPlan};
+use super::links::{disable_ipv6, ensure_veth, wait_for_carrier};
 use super::vip::{Balancer, Vips};
 use super::{bound_servers, subnet_routes, untracked_dns, vip};
 use crate::error::NetworkError;
@@ -10,20 +12,14 @@ use crate::{EXT0, kernel_settings};
 use ipnet::{IpNet, Ipv4Net};
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
-use std::time::Duration;
 use weft_kernel::netlink::{
     AddressOptions, Device, IfName, Link, Netlink, NetlinkError, OperState, PortFlags, Route,
     VethEnd,
 };
 use weft_kernel::netns::Netns;
 use weft_kernel::sysctl;
-use weft_proto::NetworkId;
+use weft_proto::{NetworkId, TaskId};
 use weft_proto::object::VipBackend;
-
-/// Polls of a link's carrier, for three seconds in total: the kernel's link watcher reports up to
-/// one second late.
-const CARRIER_POLLS: u32 = 600;
-const CARRIER_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Broadcast and multicast, which would otherwise take the default route out of the cluster.
 const TO_ALL: [Ipv4Net; 2] = [
@@ -31,20 +27,46 @@ const TO_ALL: [Ipv4Net; 2] = [
     Ipv4Net::new_assert(Ipv4Addr::new(224, 0, 0, 0), 4),
 ];
 
-/// Creates or adopts a task's namespace. Once that has a link, its sysctls belong to the task.
+/// Creates or adopts a task's namespace, and its gateway if it has one. Once the namespace has a link,
+/// its sysctls belong to the task.
 ///
 /// # Errors
-/// Fails if it cannot be created or set up.
-pub fn ensure_netns(paths: &NetnsPaths, net: &TaskNet) -> Result<Netns, NetworkError> {
-    let task = net.id;
-    let of = || format!("task {task}");
-    let netns = Netns::ensure(paths.task(task))
-        .map_err(|cause| NetworkError::Namespace { of: of(), cause })?;
-    let has = |link: &str| sysctl::get(&netns, &format!("net/ipv4/conf/{link}/forwarding")).is_ok();
-    if has(EXT0) || has("eth0") {
-        return Ok(netns);
+/// Fails if they cannot be created or set up.
+pub fn ensure_netns(
+    paths: &NetnsPaths,
+    net: &TaskNet,
+) -> Result<(Netns, Option<Gateway>), NetworkError> {
+    let failed = |cause| NetworkError::Namespace { of: format!("task {}", net.id), cause };
+    let is_new = !Netns::exists(paths.task(net.id));
+    if is_new && net.gateway.is_some() {
+        // It would remember that the task has got its default route.
+        Netns::delete(paths.gateway(net.id)).map_err(failed)?;
     }
-    kernel_settings::keep_half_closed_connections(&netns);
+    let netns = Netns::ensure(paths.task(net.id)).map_err(failed)?;
+    let has = |link| has_link(&netns, link);
+    if !has(EXT0) && !has("eth0") {
+        set_sysctls(&netns, net)?;
+    }
+    // A running program depends on its links, so they stay as they were made.
+    let needs_gateway = net.gateway.is_some() && !has(EXT0);
+    let gateway = needs_gateway.then(|| Gateway::ensure(paths, net.id)).transpose()?;
+    Ok((netns, gateway))
+}
+
+/// Opens the namespace that has the link of a task to the routing mesh, without changing anything.
+pub(crate) fn open_mesh_netns(paths: &NetnsPaths, task: TaskId) -> Option<Netns> {
+    let own = Netns::open(paths.task(task)).ok()?;
+    let gateway = Netns::open(paths.gateway(task)).ok().filter(|_| !has_link(&own, EXT0));
+    Some(gateway.unwrap_or(own))
+}
+
+fn has_link(netns: &Netns, name: &str) -> bool {
+    sysctl::get(netns, &format!("net/ipv4/conf/{name}/forwarding")).is_ok()
+}
+
+fn set_sysctls(netns: &Netns, net: &TaskNet) -> Result<(), NetworkError> {
+    let of = || format!("task {}", net.id);
+    kernel_settings::keep_half_closed_connections(netns);
     // A new namespace inherits the node's setting; a task on two networks must not route between
     // them.
     let mut settings = vec![("net/ipv4/ip_forward", if net.own_firewall { "1" } else { "0" })];
@@ -55,10 +77,10 @@ pub fn ensure_netns(paths: &NetnsPaths, net: &TaskNet) -> Result<Netns, NetworkE
         settings.push(("net/ipv6/conf/default/accept_ra", "0"));
     }
     for (key, value) in settings {
-        sysctl::set(&netns, key, value)
+        sysctl::set(netns, key, value)
             .map_err(|cause| NetworkError::Sysctl { of: of(), cause })?;
     }
-    Ok(netns)
+    Ok(())
 }
 
 /// Synchronizes the namespace's links, addresses and rules.
@@ -67,6 +89,7 @@ pub fn ensure_netns(paths: &NetnsPaths, net: &TaskNet) -> Result<Netns, NetworkE
 /// Fails if one of its networks is not there, or the kernel rejects the request.
 pub async fn attach(
     netns: &Netns,
+    gateway: Option<&Gateway>,
     balancer: &mut Balancer,
     net: &TaskNet,
     overlays: &BTreeMap<NetworkId, OverlayDevices>,
@@ -75,7 +98,10 @@ pub async fn attach(
     let of = || format!("task {}", net.id);
     subnet_routes::add_to_running(netns, net).await?;
     untracked_dns::sync(netns, net).await?;
-    bound_servers::sync(netns, net).await;
+    let gateway = gateway.zip(net.gateway.as_ref());
+    if gateway.is_none() {
+        bound_servers::sync(netns, net).await;
+    }
     // Load balancing first, so that the first packet already reaches a backend.
     balancer.sync(net).await?;
     let failed = |cause| NetworkError::Link { of: of(), cause: Box::new(cause) };
@@ -83,7 +109,10 @@ pub async fn attach(
     for link in &net.links {
         let network = link.network;
         let devices = overlays.get(&network).ok_or(NetworkError::NoOverlay { network })?;
-        attach_link(&inside, net, link, devices).await?;
+        attach_link(&inside, net, link, devices, gateway).await?;
+    }
+    if let Some((gateway, plan)) = gateway {
+        gateway.route(&inside, plan).await?;
     }
     // The source addresses exist by now. Routes of another balancer are removed.
     let none = Vips::new();
@@ -106,6 +135,7 @@ async fn attach_link(
     net: &TaskNet,
     link: &TaskLink,
     devices: &OverlayDevices,
+    gateway: Option<(&Gateway, &GatewayPlan)>,
 ) -> Result<(), NetworkError> {
     let (task, prefix) = (net.id, if net.standalone { "weft" } else { "eth" });
     let of = || format!("task {task} to network {}", link.network);
@@ -119,7 +149,12 @@ async fn attach_link(
     );
     let failed = |cause| NetworkError::Link { of: of(), cause: Box::new(cause) };
     let name = eth.name.clone();
-    let (port, eth) = ensure_veth(devices, inside, &port, &eth).await.map_err(failed)?;
+    let (port, eth) = match gateway.filter(|(_, plan)| plan.is_on(link)) {
+        Some((gateway, _)) => {
+            gateway.connect(link.index, (&devices.netlink, &port), (inside, &eth)).await?
+        }
+        None => ensure_veth(&devices.netlink, &port, inside, &eth).await.map_err(failed)?,
+    };
     // Reading links is the largest part of a full resync, so those that work are not read again.
     let port_seen = port.observe().await.map_err(failed)?;
     let eth_seen = eth.observe().await.map_err(failed)?;
@@ -127,9 +162,12 @@ async fn attach_link(
     let has_ipv6 = || !kernel_settings::has_disabled_ipv6(inside.netns(), name.as_str());
     sync_addresses(&eth, link, net.own_firewall, has_ipv6).await.map_err(failed)?;
     if !eth_seen.up {
+        if gateway.is_some() && link.port.ips().all(|ip| ip.is_ipv4()) {
+            disable_ipv6(&eth).map_err(|cause| NetworkError::Sysctl { of: of(), cause })?;
+        }
         eth.set_up().await.map_err(failed)?;
         // Only now: later on, the task may have chosen another link for them.
-        if !net.standalone && link.index == 0 && link.port.ip.is_ipv4() {
+        if gateway.is_none() && !net.standalone && link.index == 0 && link.port.ip.is_ipv4() {
             for to in TO_ALL {
                 inside.replace_route(&Route::to(IpNet::V4(to)).by(&eth)).await.map_err(failed)?;
             }
@@ -143,36 +181,6 @@ async fn attach_link(
         }
     }
     Ok(())
-}
-
-/// Waits until a link has a carrier; false after the timeout. The kernel reports it shortly after
-/// both ends are up, and silently drops packets sent before.
-async fn wait_for_carrier(device: &Device) -> Result<bool, NetlinkError> {
-    for _ in 0..CARRIER_POLLS {
-        if device.observe().await?.oper == OperState::Up {
-            return Ok(true);
-        }
-        tokio::time::sleep(CARRIER_POLL_INTERVAL).await;
-    }
-    Ok(false)
-}
-
-/// Creates or adopts the veth pair. An incomplete or mismatched pair is recreated.
-async fn ensure_veth(
-    devices: &OverlayDevices,
-    inside: &Netlink,
-    port: &VethEnd,
-    eth: &VethEnd,
-) -> Result<(Device, Device), NetlinkError> {
-    let made = devices.netlink.ensure_veth(port, inside, eth).await;
-    match made {
-        Err(error) if error.is_conflict() => {
-            devices.netlink.delete_link(&port.name).await?;
-            inside.delete_link(&eth.name).await?;
-            devices.netlink.ensure_veth(port, inside, eth).await
-        }
-        Ok(_) | Err(_) => made,
-    }
 }
 
 async fn attach_to_bridge(

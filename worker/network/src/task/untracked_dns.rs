@@ -22,11 +22,11 @@ const RAW: i32 = -300;
 
 /// Returns true if the programs of a task may set firewall rules of their own. Those commonly admit
 /// responses by their state, `established`, which an untracked packet never has. The capabilities of
-/// a standalone container are known only to its engine.
+/// a standalone container are known only to its engine, and those of joiners only when they come.
 pub(crate) fn may_have_firewall(task: &Task) -> bool {
     let options = &task.spec.options;
     let permits = |name: &String| matches!(capability_name(name), Some("CAP_NET_ADMIN" | "ALL"));
-    task.standalone.is_some() || options.privileged || options.cap_add.iter().any(permits)
+    task.standalone.is_some() || options.shares_network || options.privileged || options.cap_add.iter().any(permits)
 }
 
 /// Installs the rules, unless the task may have a firewall or the kernel does not permit them.

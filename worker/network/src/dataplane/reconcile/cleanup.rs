@@ -37,6 +37,10 @@ impl<I: IngressPlane> DataPlane<I> {
                 problems.push(error_chain(&error));
             }
         }
+        let unused = |path: &Path| NetnsPaths::gateway_at(path).filter(|id| !active.contains(id));
+        for (_, path) in self.list_namespaces(unused, problems) {
+            problems.extend(Netns::delete(&path).err().map(|error| error_chain(&error)));
+        }
     }
 
     pub(super) async fn remove_unused_overlays(

@@ -379,14 +379,14 @@ impl<I: IngressPlane> DataPlane<I> {
         // A deleted namespace is noticed when its configuration is marked as stale.
         let held = held.filter(|held| held.applied.is_some() || Netns::exists(self.paths.task(id)));
         if held.is_none() {
-            let netns = if net.standalone {
+            let (netns, gateway) = if net.standalone {
                 let failed =
                     |cause| NetworkError::Namespace { of: format!("attachment {id}"), cause };
-                Netns::open(self.paths.task(id)).map_err(failed)?
+                (Netns::open(self.paths.task(id)).map_err(failed)?, None)
             } else {
                 task::ensure_netns(&self.paths, net)?
             };
-            self.tasks.insert(id, TaskNetHandle::new(netns, self.vip_backend));
+            self.tasks.insert(id, TaskNetHandle::new(netns, gateway, self.vip_backend));
         }
         Ok(())
     }
@@ -412,12 +412,13 @@ impl<I: IngressPlane> DataPlane<I> {
         // Include tasks with an error, so that it does not break what already works.
         let mut attached = BTreeMap::new();
         for id in tasks.keys() {
-            let held = self.tasks.get(id).map(|held| held.netns.clone());
+            let held = self.tasks.get(id).map(|held| held.mesh_netns().clone());
             // Tasks that stay as they are keep their outbound connectivity.
-            let netns = held.or_else(|| Netns::open(self.paths.task(*id)).ok());
+            let netns = held.or_else(|| task::open_mesh_netns(&self.paths, *id));
             attached.extend(netns.map(|netns| (*id, netns)));
         }
         let desired = self.retained.complete(desired);
+        self.tasks.values_mut().for_each(|held| held.relay_ports(&desired));
         for (id, problem) in self.ingress.reconcile(&desired, &attached, underlay_kind).await {
             if let Some(answer @ Ok(_)) = tasks.get_mut(&id) {
                 *answer = Err(problem);

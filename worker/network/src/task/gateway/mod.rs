@@ -1,0 +1,29 @@
+//! Gives a task that can change its own network the view that Docker gives a container.
+//!
+//! VPN images name `eth0` in their firewalls, admit what is routed directly there, and take a missing
+//! IPv6 route as the end of IPv6. A second link to the outside would pass all of that by. So the link
+//! to the routing mesh ends in a namespace of its own, which is the task's router:
+//!
+//! ```text
+//! task           gateway
+//! eth0 ──── task0 ─ br0 ─ net0 ──── the overlay network
+//!                    │ NAT
+//!                   ext0 ────────── the routing mesh
+//! ```
+//!
+//! The task cannot touch that namespace. `plan` and `rules` are pure.
+
+mod apply;
+mod plan;
+mod rules;
+
+pub use apply::Gateway;
+pub(crate) use plan::LONE_ADDRESS;
+pub use plan::GatewayPlan;
+
+use weft_proto::object::Task;
+
+/// Checks whether a task gets a gateway. A standalone container has its engine's.
+pub(crate) fn has_gateway(task: &Task) -> bool {
+    task.standalone.is_none() && super::may_have_firewall(task)
+}
