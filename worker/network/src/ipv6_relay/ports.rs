@@ -1,0 +1,96 @@
+//! Opens and closes the ports of one relay.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tokio_util::task::AbortOnDropHandle;
+use weft_proto::spec::Protocol;
+
+use super::udp_clients::{CLIENTS, Clients};
+use super::{RelayError, tcp, udp};
+use crate::dns::quota::{Limit, Permit, Quota};
+
+pub(super) const PORTS_PER_RELAY: usize = 1_024;
+pub(super) const PORTS_PER_NODE: usize = 8_192;
+
+/// Each port takes a descriptor.
+static PORTS: Limit = Limit::new(PORTS_PER_RELAY, PORTS_PER_NODE);
+
+pub(super) struct Ports {
+    to: Ipv4Addr,
+    open: BTreeMap<(Protocol, u16), OpenPort>,
+    quota: Arc<Quota>,
+    connections: Arc<Quota>,
+    clients: udp::SharedClients,
+    _expiry: AbortOnDropHandle<()>,
+}
+
+struct OpenPort {
+    task: AbortOnDropHandle<()>,
+    _permit: Permit,
+}
+
+impl Ports {
+    pub(super) fn new(to: Ipv4Addr) -> Self {
+        let clients = Arc::new(Mutex::new(Clients::new(Quota::of(&CLIENTS))));
+        let expiry = tokio::spawn(udp::expire_idle(Arc::clone(&clients)));
+        Self {
+            to,
+            open: BTreeMap::new(),
+            quota: Quota::of(&PORTS),
+            connections: Quota::of(&tcp::CONNECTIONS),
+            clients,
+            _expiry: AbortOnDropHandle::new(expiry),
+        }
+    }
+
+    /// Opens as many of the ports as it can, and closes all others.
+    pub(super) async fn set(
+        &mut self,
+        wanted: &BTreeSet<(Protocol, u16)>,
+    ) -> Result<(), RelayError> {
+        let unwanted: Vec<_> = self.open.extract_if(.., |key, _| !wanted.contains(key)).collect();
+        for ((protocol, port), open) in unwanted {
+            open.task.abort();
+            // Its socket is closed once it has ended, which is always by cancellation.
+            let _ = open.task.await;
+            if protocol == Protocol::Udp {
+                self.clients.lock().remove_port(port);
+            }
+        }
+
+        let relayable = wanted.iter().filter(|(protocol, _)| *protocol != Protocol::Sctp);
+        let mut outcome = Ok(());
+        for &(protocol, port) in relayable.clone() {
+            if self.open.contains_key(&(protocol, port)) {
+                continue;
+            }
+            let Some(permit) = self.quota.try_acquire() else {
+                let (relayed, wanted) = (self.open.len(), relayable.count());
+                return Err(RelayError::TooManyPorts { relayed, wanted });
+            };
+            match self.listen(protocol, port) {
+                Ok(task) => {
+                    self.open.insert((protocol, port), OpenPort { task, _permit: permit });
+                }
+                Err(source) => {
+                    outcome = outcome.and(Err(RelayError::Listen { protocol, port, source }));
+                }
+            }
+        }
+        outcome
+    }
+
+    fn listen(&self, protocol: Protocol, port: u16) -> io::Result<AbortOnDropHandle<()>> {
+        let to = SocketAddr::from((self.to, port));
+        let task = if protocol == Protocol::Tcp {
+            tokio::spawn(tcp::serve(tcp::listen(port)?, to, Arc::clone(&self.connections)))
+        } else {
+            tokio::spawn(udp::serve(udp::listen(port)?, to, Arc::clone(&self.clients)))
+        };
+        Ok(AbortOnDropHandle::new(task))
+    }
+}
