@@ -113,6 +113,21 @@ mod tests {
     }
 
     #[test]
+    fn target_and_host_header_may_spell_one_host_differently() {
+        for (target, header, host) in [
+            ("http://app.test:80/", "app.test", "app.test/"),
+            ("http://app.test/", "app.test:80", "app.test/"),
+            ("https://app.test:443/", "App.test.", "app.test/"),
+            ("http://app.test/", "app.test:", "app.test/"),
+            ("http://app.test:8080/", "app.test:08080", "app.test/"),
+            ("http://[::1]:80/", "[0::1]", "[::1]/"),
+        ] {
+            let read = read(get(target).header(HOST, header), None);
+            assert_eq!(read.as_deref(), Ok(host), "{target} with {header}");
+        }
+    }
+
+    #[test]
     fn a_request_with_two_hosts_or_none_is_rejected() {
         let refused = [
             get("/"),
@@ -120,6 +135,12 @@ mod tests {
             get("/").header(HOST, "a, b"),
             get("/").header(HOST, "a@b"),
             get("http://a/").header(HOST, "b"),
+            get("http://a:80/").header(HOST, "b:80"),
+            get("http://a:8080/").header(HOST, "a"),
+            get("http://a:443/").header(HOST, "a"),
+            get("https://a/").header(HOST, "a:80"),
+            get("http://a/").header(HOST, "a:x"),
+            get("http://a/").header(HOST, "user@a"),
             get("http://user@a/"),
         ];
         for request in refused {
