@@ -5,7 +5,8 @@ use crate::proxy::error::ProxyError;
 use crate::repair::Refusal;
 use http::header::{HOST, TRANSFER_ENCODING};
 use http::request::Parts;
-use http::{Method, Version};
+use http::uri::Scheme;
+use http::{Method, Uri, Version};
 use hyper::ext::Protocol;
 use std::borrow::Cow;
 use weft_routes::normalize;
@@ -74,7 +75,7 @@ fn host(head: &Parts) -> Result<&str, ProxyError> {
         .transpose()
         .map_err(|_| ProxyError::Malformed("The Host header is not a valid host name."))?;
     match (head.uri.authority(), header) {
-        (Some(target), Some(header)) if !target.as_str().eq_ignore_ascii_case(header) => {
+        (Some(target), Some(header)) if !is_same_host(target.as_str(), header, &head.uri) => {
             Err(ProxyError::Malformed(
                 "The request target and the Host header specify different hosts.",
             ))
@@ -85,6 +86,21 @@ fn host(head: &Parts) -> Result<&str, ProxyError> {
         (None, None) if head.version == Version::HTTP_10 => Ok(""),
         (None, None) => Err(ProxyError::Malformed("There is no Host header.")),
     }
+}
+
+/// Checks whether two texts mean the same name and port (RFC 9110, 4.2.3).
+fn is_same_host(target: &str, header: &str, uri: &Uri) -> bool {
+    if target.eq_ignore_ascii_case(header) {
+        return true;
+    }
+    let default_port = if uri.scheme() == Some(&Scheme::HTTPS) { 443 } else { 80 };
+    let port = |host: &str| {
+        // The last colon of `[::1]` is not followed by a number.
+        let stated = host.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
+        stated.unwrap_or(default_port)
+    };
+    let name = normalize::host(target);
+    name.is_ok() && name == normalize::host(header) && port(target) == port(header)
 }
 
 #[cfg(test)]
