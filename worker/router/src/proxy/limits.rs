@@ -32,6 +32,9 @@ pub(crate) struct Limits {
     pub(crate) stall: Duration,
     /// For the next chunk of an HTTP/1 request body, unless the route has its own.
     pub(crate) body: Duration,
+    /// For the first chunk from an HTTP/2 client that expects `100 Continue`, which hyper cannot
+    /// send it. Most clients go on without it much sooner, curl after a second.
+    pub(crate) expectation: Duration,
 }
 
 impl Default for Limits {
@@ -41,6 +44,7 @@ impl Default for Limits {
             keep_alive: Duration::from_secs(75),
             stall: Duration::from_secs(15 * 60),
             body: Duration::from_secs(60),
+            expectation: Duration::from_secs(10),
         }
     }
 }

@@ -104,7 +104,13 @@ fn slow_clients_time_out() {
         let port = start(1, 0, false, echo).await;
         let services = vec![service(route("a.io", Forward::to(port)), &[task(1)])];
         let short = Duration::from_millis(200);
-        let limits = Limits { head: short, keep_alive: short, stall: short, body: short };
+        let limits = Limits {
+            head: short,
+            keep_alive: short,
+            stall: short,
+            body: short,
+            ..Limits::default()
+        };
         let rig = Rig::with(state(services, &[]), limits, None).await;
         for begin in ["", "GET / HTTP/1.1\r\nhost: a", "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"] {
             rig.raw(begin.as_bytes()).await;

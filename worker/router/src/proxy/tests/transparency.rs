@@ -2,8 +2,13 @@
 
 use super::rig::*;
 use crate::proxy::limits::Limits;
+use bytes::Bytes;
+use futures::{StreamExt, stream};
 use http::Request;
+use http_body::Frame;
+use http_body_util::StreamBody;
 use std::cell::Cell;
+use std::convert::Infallible;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -75,6 +80,32 @@ fn an_upload_continues_although_the_task_ignores_the_expectation() {
         io.write_all(b"hello").await.unwrap();
         let head = read_head(&mut io).await;
         assert!(head.starts_with("HTTP/1.1 200") && !head.contains("close"), "{head}");
+    });
+}
+
+/// Returns the status of an HTTP/2 upload that stalls after these chunks.
+async fn stalled_upload(request: http::request::Builder, chunks: &'static [&'static str]) -> u16 {
+    let port =
+        start_raw(1, 0, |mut io, _| async move { while !read_head(&mut io).await.is_empty() {} });
+    let mut forward = Forward::to(port.await);
+    forward.timeouts.upload = Some(Duration::from_millis(200));
+    let limits = Limits { expectation: Duration::from_millis(100), ..Limits::default() };
+    let state = state(vec![service(route("a.io", forward), &[task(1)])], &[]);
+    let rig = Rig::with(state, limits, None).await;
+    let frames = chunks.iter().map(|chunk| Ok::<_, Infallible>(Frame::data(Bytes::from(*chunk))));
+    let upload = StreamBody::new(stream::iter(frames).chain(stream::pending()));
+    let mut client = rig.http2().await;
+    client.send_request(request.body(upload).unwrap()).await.unwrap().status().as_u16()
+}
+
+#[test]
+fn only_an_http2_client_that_waits_for_100_continue_is_told_not_to_expect_it() {
+    run(async {
+        let put = || Request::put("http://a.io/");
+        let expecting = || put().header("expect", "100-continue");
+        assert_eq!(stalled_upload(expecting(), &[]).await, 417);
+        assert_eq!(stalled_upload(expecting(), &["begun"]).await, 408);
+        assert_eq!(stalled_upload(put(), &[]).await, 408);
     });
 }
 
@@ -161,7 +192,7 @@ fn a_post_without_a_body_gets_a_length() {
     }
 }
 
-fn call(timeout: &str) -> Request<http_body_util::Full<bytes::Bytes>> {
+fn call(timeout: &str) -> Request<http_body_util::Full<Bytes>> {
     let request = Request::post("http://a.io/s/M").header("content-type", "application/grpc");
     request.header("grpc-timeout", timeout).body(empty()).unwrap()
 }
