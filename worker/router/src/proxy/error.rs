@@ -33,6 +33,8 @@ pub(crate) enum ProxyError {
     TooLarge,
     /// The request body timed out.
     SlowClient,
+    /// The client waits for a `100 Continue` that it cannot be sent.
+    Expectation,
     /// Too many password checks are in progress.
     Busy,
     /// The service has no ready task.
@@ -66,6 +68,7 @@ impl ProxyError {
             }
             ProxyError::TooLarge => StatusCode::PAYLOAD_TOO_LARGE,
             ProxyError::SlowClient => StatusCode::REQUEST_TIMEOUT,
+            ProxyError::Expectation => StatusCode::EXPECTATION_FAILED,
             ProxyError::Busy | ProxyError::NoTask => StatusCode::SERVICE_UNAVAILABLE,
             ProxyError::Unreachable | ProxyError::BadResponse => StatusCode::BAD_GATEWAY,
             ProxyError::TaskTls(_) => StatusCode::BAD_GATEWAY,
@@ -90,6 +93,7 @@ impl ProxyError {
             ProxyError::ResponseTooLarge => "response-too-large",
             ProxyError::TooLarge => "too-large",
             ProxyError::SlowClient => "slow-client",
+            ProxyError::Expectation => "expectation",
             ProxyError::Busy => "busy",
             ProxyError::NoTask => "no-task",
             ProxyError::Unreachable => "unreachable",
@@ -154,6 +158,10 @@ impl ProxyError {
             ProxyError::SlowClient => (
                 "The request timed out",
                 String::from("The request body did not arrive in time. Send it again."),
+            ),
+            ProxyError::Expectation => (
+                "100 Continue is not available over HTTP/2",
+                String::from("Send the request without the Expect header, or use HTTP/1.1."),
             ),
             ProxyError::Busy => {
                 ("Too many sign-in attempts right now", String::from("Try again in a moment."))

@@ -68,6 +68,7 @@ pub(crate) fn page(error: &ProxyError, context: &RequestContext) -> Response<Pay
         | ProxyError::ResponseTooLarge
         | ProxyError::TooLarge
         | ProxyError::SlowClient
+        | ProxyError::Expectation
         | ProxyError::Unreachable
         | ProxyError::TaskTls(_)
         | ProxyError::BadResponse

@@ -4,7 +4,7 @@ use crate::proxy::Timer;
 use crate::proxy::error::ProxyError;
 use crate::proxy::request_context::RequestContext;
 use crate::proxy::retry::{Failure, Progress};
-use crate::proxy::upstream_request::{Upgrade, UpstreamRequest};
+use crate::proxy::upstream_request::{Upgrade, UpstreamRequest, expects_continue};
 use crate::upstream::{
     ConnectOptions, SendError, Side, Target, Transfer, UpstreamResponse, is_interim,
 };
@@ -104,6 +104,23 @@ fn response_timeout(head: &Parts, timeouts: &Timeouts) -> Duration {
     wanted.min(timeouts.idle).max(timeouts.response)
 }
 
+/// Returns how long the client may pause its upload, and the error after that.
+fn client_timeout(
+    context: &RequestContext,
+    upstream_request: &UpstreamRequest<'_>,
+) -> (Duration, ProxyError) {
+    let (client, timeouts) = (&context.client, &upstream_request.upstream.forward.timeouts);
+    let limits = &client.worker.limits;
+    // Both sides of a gRPC stream may be idle for a long time.
+    let pause = timeouts.upload.unwrap_or(if client.http2 { timeouts.idle } else { limits.body });
+    let is_unsent = upstream_request.transfer.is_some_and(|transfer| !transfer.has_started());
+    if client.http2 && is_unsent && expects_continue(&context.head) {
+        // Status 417 tells it to repeat the request without the expectation (RFC 9110, 10.1.1).
+        return (pause.min(limits.expectation), ProxyError::Expectation);
+    }
+    (pause, ProxyError::SlowClient)
+}
+
 /// Parses a number with one of gRPC's units, such as `100S`.
 fn grpc_timeout(text: &str) -> Option<Duration> {
     let (number, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
@@ -163,11 +180,7 @@ impl Deadline {
     ) -> Poll<ProxyError> {
         let worker = &context.client.worker;
         let timeouts = upstream_request.upstream.forward.timeouts;
-        let for_client = timeouts.upload.unwrap_or(match context.client.http2 {
-            // Both sides of a gRPC stream may be idle for a long time.
-            true => timeouts.idle,
-            false => worker.limits.body,
-        });
+        let (for_client, client_error) = client_timeout(context, upstream_request);
         let held = upstream_request.transfer.filter(|transfer| transfer.is_held());
         let first = || {
             let limit = timeouts.response.min(for_client);
@@ -183,7 +196,7 @@ impl Deadline {
                 .map(|transfer| transfer.stalled_side())
                 .unwrap_or((Side::Task, since));
             let (silent, limit, error) = match side {
-                Side::Client => (silent, for_client, ProxyError::SlowClient),
+                Side::Client => (silent, for_client, client_error.clone()),
                 Side::Task => (silent.min(since), response, ProxyError::TimedOut),
             };
             if silent >= limit {

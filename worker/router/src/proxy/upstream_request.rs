@@ -120,7 +120,7 @@ impl OutgoingRequest for (&RequestContext, &UpstreamRequest<'_>) {
             }
             match upstream_request.transfer {
                 None if lacks_length(head) => drop(headers.insert(CONTENT_LENGTH, NO_BODY.clone())),
-                Some(transfer) if expects_continue(head) => {
+                Some(transfer) if head.version == Version::HTTP_11 && expects_continue(head) => {
                     headers.insert(EXPECT, HeaderValue::from_static("100-continue"));
                     transfer.hold();
                 }
@@ -145,8 +145,8 @@ fn lacks_length(head: &Parts) -> bool {
 }
 
 /// Checks whether the client waits for `100 Continue`, which only HTTP/1.1 clients can be sent.
-fn expects_continue(head: &Parts) -> bool {
-    let expected = head.headers.get(EXPECT).filter(|_| head.version == Version::HTTP_11);
+pub(crate) fn expects_continue(head: &Parts) -> bool {
+    let expected = head.headers.get(EXPECT);
     expected.is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"100-continue"))
 }
 

@@ -128,6 +128,11 @@ impl Transfer {
         self.too_large.get()
     }
 
+    /// Returns true once any of it has been read.
+    pub(crate) fn has_started(&self) -> bool {
+        self.started.get()
+    }
+
     /// Returns true if nothing has been read, so that the body can be sent to another task.
     pub(crate) fn is_untouched(&self) -> bool {
         !self.started.get() && self.rest.borrow().is_some()
