@@ -213,8 +213,7 @@ pub fn node_networks(
     let mut views = ServiceViews::new(desired, networks).reusing(std::mem::take(cache), here);
     let mut ports: BTreeMap<NetworkId, BTreeMap<TaskId, Port>> = BTreeMap::new();
     for task in tasks.values() {
-        let net = links(here, task, networks, desired)
-            .map(|links| TaskNet {
+        let net = links(here, task, networks, desired).map(|links| TaskNet {
             gateway: gateway(here, task, &links, networks, desired),
             ..task_net(task, links, networks, &mut views)
         });
@@ -351,7 +350,8 @@ fn gateway(
     desired: &Desired,
 ) -> Option<GatewayPlan> {
     super::task::has_gateway(task).then(|| {
-        let is_internal = |link: &TaskLink| networks.get(&link.network).is_some_and(|it| it.internal);
+        let is_internal =
+            |link: &TaskLink| networks.get(&link.network).is_some_and(|it| it.internal);
         let slices = desired.peers.values().flat_map(PeerRecord::slices).map(IngressSlice::net);
         let mtu = here.tunnel.as_ref().map_or(here.mtu, |tunnel| tunnel.mtu);
         GatewayPlan::new(links, is_internal, Ipv4Net::aggregate(&slices.collect()), mtu)

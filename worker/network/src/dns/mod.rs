@@ -17,7 +17,7 @@ mod forward;
 mod links;
 mod node_resolvers;
 mod origin;
-mod quota;
+pub(crate) mod quota;
 mod resolv_conf;
 mod server;
 mod snapshot;

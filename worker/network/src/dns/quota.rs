@@ -24,14 +24,14 @@ const HEADROOM: usize = 4;
 
 /// A limit for each task and for all together.
 #[derive(Debug)]
-pub(super) struct Limit {
+pub(crate) struct Limit {
     per_task: usize,
     per_node: usize,
     used: AtomicUsize,
 }
 
 impl Limit {
-    const fn new(per_task: usize, per_node: usize) -> Self {
+    pub(crate) const fn new(per_task: usize, per_node: usize) -> Self {
         Self { per_task, per_node, used: AtomicUsize::new(0) }
     }
 
@@ -42,18 +42,18 @@ impl Limit {
 
 /// One task's part of a limit.
 #[derive(Debug)]
-pub(super) struct Quota {
+pub(crate) struct Quota {
     limit: &'static Limit,
     held: AtomicUsize,
 }
 
 impl Quota {
-    pub(super) fn of(limit: &'static Limit) -> Arc<Self> {
+    pub(crate) fn of(limit: &'static Limit) -> Arc<Self> {
         Arc::new(Self { limit, held: AtomicUsize::new(0) })
     }
 
     /// Returns `None` if the task has its share already.
-    pub(super) fn try_acquire(self: &Arc<Self>) -> Option<Permit> {
+    pub(crate) fn try_acquire(self: &Arc<Self>) -> Option<Permit> {
         // Counted before the decision, so that two threads cannot both take the last one.
         let (held, used) = (self.held.fetch_add(1, Relaxed), self.limit.used.fetch_add(1, Relaxed));
         let permit = Permit(Arc::clone(self));
@@ -63,7 +63,7 @@ impl Quota {
 
 /// Counts against a quota until it is dropped.
 #[derive(Debug)]
-pub(super) struct Permit(Arc<Quota>);
+pub(crate) struct Permit(Arc<Quota>);
 
 impl Drop for Permit {
     fn drop(&mut self) {

@@ -5,8 +5,8 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 use weft_kernel::netlink::{
-    AddressCache, AddressOptions, Alias, Device, Family, IfName, Netlink, NetlinkError,
-    VethEnd, Vni, VxlanSpec, vxlan_overhead,
+    AddressCache, AddressOptions, Alias, Device, Family, IfName, Netlink, NetlinkError, VethEnd,
+    Vni, VxlanSpec, vxlan_overhead,
 };
 use weft_kernel::netns::Netns;
 use weft_kernel::sysctl;

@@ -18,8 +18,8 @@ use weft_kernel::netlink::{
 };
 use weft_kernel::netns::Netns;
 use weft_kernel::sysctl;
-use weft_proto::{NetworkId, TaskId};
 use weft_proto::object::VipBackend;
+use weft_proto::{NetworkId, TaskId};
 
 /// Broadcast and multicast, which would otherwise take the default route out of the cluster.
 const TO_ALL: [Ipv4Net; 2] = [
@@ -77,8 +77,7 @@ fn set_sysctls(netns: &Netns, net: &TaskNet) -> Result<(), NetworkError> {
         settings.push(("net/ipv6/conf/default/accept_ra", "0"));
     }
     for (key, value) in settings {
-        sysctl::set(netns, key, value)
-            .map_err(|cause| NetworkError::Sysctl { of: of(), cause })?;
+        sysctl::set(netns, key, value).map_err(|cause| NetworkError::Sysctl { of: of(), cause })?;
     }
     Ok(())
 }

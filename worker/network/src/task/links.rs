@@ -42,7 +42,8 @@ pub(super) async fn ensure_veth(
 /// Turns IPv6 off for a link. It would otherwise have a multicast route, and VPN clients take any
 /// route of IPv6 as a way to their servers.
 pub(super) fn disable_ipv6(eth: &Device) -> Result<(), SysctlError> {
-    let (netns, key) = (eth.netlink().netns(), format!("net/ipv6/conf/{}/disable_ipv6", eth.name()));
+    let (netns, key) =
+        (eth.netlink().netns(), format!("net/ipv6/conf/{}/disable_ipv6", eth.name()));
     // The setting is missing where the kernel has no IPv6, or the link's MTU is too small for it.
     if sysctl::get(netns, &key).is_ok() {
         sysctl::set(netns, &key, "1")?;

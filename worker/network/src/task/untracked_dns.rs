@@ -26,7 +26,10 @@ const RAW: i32 = -300;
 pub(crate) fn may_have_firewall(task: &Task) -> bool {
     let options = &task.spec.options;
     let permits = |name: &String| matches!(capability_name(name), Some("CAP_NET_ADMIN" | "ALL"));
-    task.standalone.is_some() || options.shares_network || options.privileged || options.cap_add.iter().any(permits)
+    task.standalone.is_some()
+        || options.shares_network
+        || options.privileged
+        || options.cap_add.iter().any(permits)
 }
 
 /// Installs the rules, unless the task may have a firewall or the kernel does not permit them.

@@ -113,7 +113,8 @@ impl Gateway {
         exit: Exit,
     ) -> Result<(), NetworkError> {
         let names = self.names(exit.index, exit.mtu)?;
-        let end = VethEnd { name: names.eth.clone(), mac: Some(exit.mac), ..names.downlink.clone() };
+        let end =
+            VethEnd { name: names.eth.clone(), mac: Some(exit.mac), ..names.downlink.clone() };
         let failed = |cause| self.failed(cause);
         let eth = connect_task(here, &names, inside, &end).await.map_err(failed)?;
         if !eth.observe().await.map_err(failed)?.up {

@@ -18,8 +18,8 @@ mod plan;
 mod rules;
 
 pub use apply::Gateway;
-pub(crate) use plan::LONE_ADDRESS;
 pub use plan::GatewayPlan;
+pub(crate) use plan::LONE_ADDRESS;
 
 use weft_proto::object::Task;
 

@@ -49,7 +49,10 @@ pub(super) fn rules(plan: &GatewayPlan) -> Ruleset {
     );
     // NAT skips a segment that is outside its window. The gateway would take it for its own, and reset
     // the connection.
-    rules.chain(Chain::base("inp", ChainType::Filter, Hook::Input, 0), [vec![INVALID, Expr::drop()]]);
+    rules.chain(
+        Chain::base("inp", ChainType::Filter, Hook::Input, 0),
+        [vec![INVALID, Expr::drop()]],
+    );
     rules
 }
 
