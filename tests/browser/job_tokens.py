@@ -1,22 +1,18 @@
 """Runs the first section of the guide on pipelines. GitHub and GitLab are imitated, after their documentation."""
 
-import base64
 import json
 import re
-import ssl
 import subprocess
 import time
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
-from threading import Thread
 from urllib.parse import parse_qs, urlsplit
 
 from cluster import ADDRESS, FILES, SOCKETS, TIMEOUT, WEFT, until, weft
-from providers import certificate, openssl
 from terminal import Terminal, admin, assert_not_stored, finish
+from token_server import JsonHandler, SigningKey, serve
 
 SITE = f"https://{ADDRESS}:9003"
-KEY = FILES / "signing.key"
+KEY = SigningKey(FILES / "signing.key")
 CLAIMS = {
     "github": {"sub": "repo:acme/shop:ref:refs/heads/main", "repository": "acme/shop", "repository_id": "4711",
                "ref": "refs/heads/main", "event_name": "push", "run_id": "81"},
@@ -26,38 +22,25 @@ CLAIMS = {
 issued = []
 
 
-def encode(data):
-    return base64.urlsafe_b64encode(data).decode().rstrip("=")
-
-
 def token(service, **claims):
     now = int(time.time())
     claims = {**CLAIMS[service], "iss": f"{SITE}/{service}", "iat": now, "nbf": now - 5, "exp": now + 300, **claims}
-    message = ".".join(encode(json.dumps(part).encode()) for part in [{"alg": "RS256", "kid": "1"}, claims])
-    signature = subprocess.check_output(["openssl", "dgst", "-sha256", "-sign", KEY], input=message.encode())
-    issued.append(signed := f"{message}.{encode(signature)}")
+    issued.append(signed := KEY.sign(claims))
     return signed
 
 
-class Service(BaseHTTPRequestHandler):
+class Service(JsonHandler):
     def do_GET(self):
         url = urlsplit(self.path)
         if url.path == "/keys":
-            modulus = bytes.fromhex(openssl("rsa -noout -modulus -in", KEY).split("=")[1])
-            body = {"keys": [{"kty": "RSA", "kid": "1", "use": "sig", "e": "AQAB", "n": encode(modulus)}]}
+            body = KEY.key_set()
         elif url.path == "/token":
             assert self.headers["Authorization"] == "Bearer of-the-runner"
             body = {"value": token("github", aud=parse_qs(url.query)["audience"][0])}
         else:
             name = url.path.split("/")[1]
             body = {"issuer": f"{SITE}/{name}", "jwks_uri": f"{SITE}/keys", "claims_supported": list(CLAIMS[name])}
-        self.send_response(200)
-        self.send_header("Content-Length", str(len(text := json.dumps(body).encode())))
-        self.end_headers()
-        self.wfile.write(text)
-
-    def log_message(self, *_):
-        pass
+        self.respond(200, body)
 
 
 def sh(terminal, script):
@@ -69,12 +52,7 @@ def job(service, **variables):
     return Terminal("job", WEFT_BUNDLE=bundle, WEFT_URL=Path(WEFT).as_uri(), **variables)
 
 
-openssl("genrsa -out", KEY, "2048")
-ca, *pair = certificate(FILES / "service", ADDRESS)
-server, tls = ThreadingHTTPServer((ADDRESS, 9003), Service), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-tls.load_cert_chain(*pair)
-server.socket = tls.wrap_socket(server.socket, server_side=True)
-Thread(target=server.serve_forever, daemon=True).start()
+ca = serve(FILES / "service", ADDRESS, 9003, Service)
 
 page = (Path(__file__).parents[2] / "docs/guides/pipelines.md").read_text().split("## Two environments")[0]
 for public, name in [("token.actions.githubusercontent.com", "github"), ("gitlab.com", "gitlab")]:
