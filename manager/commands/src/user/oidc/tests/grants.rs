@@ -49,6 +49,7 @@ fn a_revocation_ends_all_sessions_of_one_person() {
 #[test]
 fn a_claim_is_lost_only_if_its_source_was_read_again() {
     let (with, without) = (json!({"sub": "1", "groups": ["dev"]}), json!({"sub": "1"}));
+    let other = json!({"sub": "1", "groups": ["/staff/dev"]});
     let stranger = json!({"sub": "2"});
     // UserInfo at the sign-in; the new ID token and UserInfo; whether the session stays.
     for (first_info, id_token, user_info, stays) in [
@@ -56,6 +57,11 @@ fn a_claim_is_lost_only_if_its_source_was_read_again() {
         (&without, None, Some(&without), true),
         (&without, Some(&with), Some(&without), true),
         (&with, None, Some(&without), false),
+        // Authelia signs the claims of the sign-in again.
+        (&with, Some(&with), Some(&without), false),
+        // The sign-in has used the ID token's value.
+        (&other, Some(&with), Some(&other), true),
+        (&other, Some(&without), Some(&other), false),
         (&with, Some(&without), None, true),
         (&with, Some(&without), Some(&with), true),
         (&with, None, Some(&stranger), true),
@@ -102,6 +108,15 @@ fn the_next_check_comes_before_the_token_expires_and_within_ten_minutes() {
         [(json!(60), 45), (json!("60"), 45), (json!(0), 5), (Value::Null, 600)]
     {
         assert_eq!(grants::interval(&json!({"expires_in": expires_in}), None).as_secs(), seconds);
+    }
+}
+
+#[test]
+fn the_next_check_comes_before_keycloak_ends_an_idle_session() {
+    // An offline token has 0.
+    for (idle, seconds) in [(120, 90), (0, 225)] {
+        let response = json!({"expires_in": 300, "refresh_expires_in": idle});
+        assert_eq!(grants::interval(&response, None).as_secs(), seconds);
     }
 }
 

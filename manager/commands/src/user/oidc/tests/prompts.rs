@@ -18,6 +18,7 @@ fn parameters(entries: &Value, switch_account: bool) -> Value {
 #[test]
 fn each_provider_gets_the_scopes_and_prompts_that_it_knows() {
     let offline = json!(["offline_access"]);
+    let keycloak = "https://id.test/realms/staff/protocol/openid-connect/token";
     for (entries, scope, prompt) in [
         (json!({"scopes_supported": []}), "openid", "login"),
         (
@@ -26,6 +27,7 @@ fn each_provider_gets_the_scopes_and_prompts_that_it_knows() {
             "select_account",
         ),
         (json!({"scopes_supported": offline}), "openid offline_access", "login consent"),
+        (json!({"scopes_supported": offline, "token_endpoint": keycloak}), "openid", "login"),
         (
             json!({"scopes_supported": offline, "cloud_instance_name": "x"}),
             "openid offline_access",
