@@ -11,11 +11,12 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use weft_commands::controller::{Audit, Transaction};
 use weft_commands::error::ApiError;
+use weft_commands::user::oidc::answer::Answer;
 use weft_commands::user::oidc::error::LoginError;
-use weft_commands::user::oidc::grants::{self, Answer};
+use weft_commands::user::oidc::grants;
 use weft_core::store::State;
 use weft_core::transaction::Decision;
-use weft_proto::object::Data;
+use weft_proto::object::{Data, RefreshGrant};
 use weft_proto::{Name, SecretOrConfigId};
 
 /// Interval at which the grants are searched for checks that are due.
@@ -34,6 +35,16 @@ struct Progress {
     asking: Option<Name>,
     /// Set if it got no answer.
     failed_at: Option<Instant>,
+    /// Since when the issuer has not found the person. A new leader starts the wait again.
+    absent_since: Option<Instant>,
+}
+
+/// How a check has ended.
+enum Outcome {
+    Done,
+    /// The issuer does not find the person, which may be an outage of its directory.
+    Absent,
+    Failed(LoginError),
 }
 
 impl LeaderTerm {
@@ -44,8 +55,8 @@ impl LeaderTerm {
         let mut checks = JoinSet::new();
         loop {
             sleep(TICK).await;
-            while let Some(Ok((id, result))) = checks.try_join_next() {
-                progress.entry(id).or_default().finish(result);
+            while let Some(Ok((id, outcome))) = checks.try_join_next() {
+                progress.entry(id).or_default().finish(outcome);
             }
             let (view, now) = (views.borrow_and_update().clone(), self.loops.clock.timestamp());
             progress.retain(|id, _| view.secret_or_config(*id).is_some());
@@ -66,7 +77,9 @@ impl LeaderTerm {
                 let own = progress.entry(id).or_default();
                 if has_room && own.may_start(RETRY.min(grant.interval)) {
                     own.asking = Some(grant.issuer.clone());
-                    checks.spawn(self.clone().check(providers.clone(), id).map(move |it| (id, it)));
+                    let absent_for = own.absent_since.map_or(Duration::ZERO, |at| at.elapsed());
+                    let check = self.clone().check(providers.clone(), id, absent_for);
+                    checks.spawn(check.map(move |it| (id, it)));
                 }
             }
         }
@@ -76,12 +89,16 @@ impl LeaderTerm {
         self,
         providers: Arc<Providers>,
         id: SecretOrConfigId,
-    ) -> Result<(), LoginError> {
+        absent_for: Duration,
+    ) -> Outcome {
         // A deposed leader would spend a token, and could not store the next one.
         self.barrier().await;
-        let Some(answer) = self.ask(&providers, id).await? else {
-            return Ok(());
+        let settled = match self.ask(&providers, id).await {
+            Ok(Some((grant, answer))) => answer.settle(&grant, absent_for),
+            Ok(None) => return Outcome::Done,
+            Err(error) => return Outcome::Failed(error),
         };
+        let Some(answer) = settled else { return Outcome::Absent };
         for _ in 0..MAX_ATTEMPTS {
             let view = self.loops.store.view();
             let Some(verdict) = grants::apply(&view, id, &answer, self.loops.clock.timestamp())
@@ -98,7 +115,7 @@ impl LeaderTerm {
                 break;
             }
         }
-        Ok(())
+        Outcome::Done
     }
 
     /// Returns `None` if the grant or its issuer is gone.
@@ -106,7 +123,7 @@ impl LeaderTerm {
         &self,
         providers: &Providers,
         id: SecretOrConfigId,
-    ) -> Result<Option<Answer>, LoginError> {
+    ) -> Result<Option<(RefreshGrant, Answer)>, LoginError> {
         let view = self.loops.store.view();
         let found = grants::find(&view, id).and_then(|(secret, grant)| {
             Some((grant, secret.data()?, grants::issuer_of(&view, grant)?))
@@ -120,7 +137,8 @@ impl LeaderTerm {
             clients: &self.loops.authorities,
             clock: &*self.loops.clock,
         };
-        authenticator.check(grant, token, |next| self.store_token(id, next)).await.map(Some)
+        let answer = authenticator.check(grant, token, |next| self.store_token(id, next)).await?;
+        Ok(Some((grant.clone(), answer)))
     }
 
     /// The old token is spent, so this is not fenced, and outlasts the term.
@@ -149,11 +167,22 @@ impl Progress {
         self.asking.is_none() && self.failed_at.is_none_or(|at| at.elapsed() >= retry)
     }
 
-    fn finish(&mut self, result: Result<(), LoginError>) {
-        let issuer = self.asking.take();
-        if let (Err(reason), Some(issuer), None) = (&result, issuer, self.failed_at) {
-            tracing::warn!(%issuer, %reason, "cannot check a person's sessions, which stay valid");
+    fn finish(&mut self, outcome: Outcome) {
+        let Some(issuer) = self.asking.take() else { return };
+        match outcome {
+            Outcome::Done => {
+                *self = Progress::default();
+                return;
+            }
+            Outcome::Absent if self.absent_since.is_none() => {
+                tracing::warn!(%issuer, "the provider cannot find a person, whose sessions end if that lasts");
+                self.absent_since = Some(Instant::now());
+            }
+            Outcome::Failed(reason) if self.failed_at.is_none() => {
+                tracing::warn!(%issuer, %reason, "cannot check a person's sessions, which stay valid");
+            }
+            Outcome::Absent | Outcome::Failed(_) => {}
         }
-        self.failed_at = result.is_err().then(Instant::now);
+        self.failed_at = Some(Instant::now());
     }
 }

@@ -14,10 +14,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
+use weft_commands::user::oidc::answer::{Answer, Confirmation, is_revocation};
 use weft_commands::user::oidc::claims::Claims;
 use weft_commands::user::oidc::code_flow::{CodeFlow, denial, refuses_scope};
 use weft_commands::user::oidc::error::LoginError;
-use weft_commands::user::oidc::grants::{self, Answer, Confirmation, NewGrant};
+use weft_commands::user::oidc::grants::{self, NewGrant};
 use weft_commands::user::oidc::issuers::Stored;
 use weft_commands::user::oidc::provider::{Discovery, Provider};
 use weft_commands::user::oidc::session::Applicant;
@@ -232,7 +233,7 @@ impl<'a> Authenticator<'a> {
         let form = token_request::refresh_form(token.bytes());
         let response = self.exchange(&found, &form, REFRESH_TIMEOUT).await?;
         if !response.status().is_success() {
-            if grants::is_revocation(grant, response.status().as_u16(), response.body()) {
+            if is_revocation(grant, response.status().as_u16(), response.body()) {
                 return Ok(Answer::Revoked("the provider has revoked their sign-in".to_owned()));
             }
             return Err(refusal(response, &String::from_utf8_lossy(token.bytes())));

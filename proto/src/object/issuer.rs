@@ -134,7 +134,7 @@ pub struct RefreshGrant {
     pub client_id: String,
     /// As in [`SessionHolder::subject`].
     pub subject: String,
-    /// Names of the claims that UserInfo had at the sign-in. The others came from the ID token.
+    /// Names of the claims that UserInfo had at the sign-in, unless the ID token had another value.
     pub user_info_claims: BTreeSet<String>,
     /// When the issuer last accepted the token; `None` before the first check, which follows at once.
     pub checked: Option<Timestamp>,

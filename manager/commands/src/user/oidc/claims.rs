@@ -2,6 +2,7 @@
 
 use crate::user::oidc::error::{LoginError, shortened};
 use serde_json::{Map, Value};
+use std::collections::BTreeSet;
 use weft_proto::object::{ClaimRule, Issuer, RequiredClaim};
 
 /// The claims that tell one repository from all others, at GitHub and at GitLab.
@@ -14,6 +15,9 @@ const EMAIL_VERIFIED: &str = "email_verified";
 /// Claims that differ from token to token, and are of no use in a rule.
 const VOLATILE: [&str; 10] =
     ["at_hash", "auth_time", "c_hash", "exp", "iat", "jti", "nbf", "nonce", "s_hash", "sid"];
+
+/// Maximum number of names of claims that are kept with a refresh token.
+const MAX_CLAIM_NAMES: usize = 200;
 
 /// The claims of a verified token.
 #[derive(Clone, Debug)]
@@ -106,6 +110,17 @@ impl Claims {
         }
         info.0.extend(self.0);
         Ok(info)
+    }
+
+    /// Returns the names in UserInfo, except where it lacks something that these claims have. For those,
+    /// a rule may have matched only the ID token.
+    pub(super) fn names_confirmed_by(&self, info: &Map<String, Value>) -> BTreeSet<String> {
+        let is_confirmed = |name: &str, value: &Value| match (self.0.get(name), value) {
+            (Some(Value::Array(own)), Value::Array(all)) => own.iter().all(|it| all.contains(it)),
+            (own, _) => own.is_none_or(|own| own == value),
+        };
+        let confirmed = info.iter().filter(|(name, value)| is_confirmed(name, value));
+        confirmed.map(|(name, _)| name.clone()).take(MAX_CLAIM_NAMES).collect()
     }
 
     pub(super) fn check<'a>(

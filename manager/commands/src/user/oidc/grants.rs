@@ -1,8 +1,6 @@
-//! Keeps people's refresh tokens, and decides what an issuer's answer to one means for their sessions.
-//!
-//! Only what the issuer says about the person ends a session. An issuer that is down, or that refuses
-//! Weft's own credentials, has said nothing about them.
+//! Keeps people's refresh tokens, and ends the sessions that an issuer's answer no longer supports.
 
+use crate::user::oidc::answer::Answer;
 use crate::user::oidc::claims::Claims;
 use crate::user::oidc::issuers::{self, Stored};
 use serde_json::Value;
@@ -26,9 +24,6 @@ const INTERVALS: RangeInclusive<Duration> = Duration::from_secs(5)..=Duration::f
 
 /// Maximum size of a refresh token, in bytes. Entra ID's have about 2,000.
 const MAX_TOKEN_BYTES: usize = 16 << 10;
-
-/// Maximum number of names of claims that are kept with a token.
-const MAX_CLAIM_NAMES: usize = 200;
 
 /// A grant, and the internal secret that holds its token.
 pub type Granted<'a> = (&'a SecretOrConfig, &'a RefreshGrant);
@@ -62,30 +57,6 @@ pub fn interval(response: &Value, id_token: Option<&Claims>) -> Duration {
     interval.clamp(*INTERVALS.start(), *INTERVALS.end())
 }
 
-/// Checks whether a refusal of a grant's token is about its person. `body` is null if it was empty.
-pub fn is_revocation(grant: &RefreshGrant, status: u16, body: &Value) -> bool {
-    let error = body["error"].as_str();
-    match error {
-        _ if !matches!(status, 400 | 401 | 403) => false,
-        // RFC 6749, section 5.2. Entra ID uses the errors of an interactive sign-in too.
-        Some("invalid_grant" | "interaction_required" | "login_required" | "consent_required") => {
-            true
-        }
-        Some(
-            "invalid_client"
-            | "unauthorized_client"
-            | "unsupported_grant_type"
-            | "invalid_scope"
-            | "server_error"
-            | "temporarily_unavailable",
-        ) => false,
-        // Dex has an error of its own, and Glewlwyd none. They would answer a client that may not use
-        // refresh tokens in the same way, so the token must have worked before.
-        Some(_) => status != 401 && grant.checked.is_some(),
-        None => status == 400 && body.is_null() && grant.checked.is_some(),
-    }
-}
-
 /// Lists all grants.
 pub fn list(state: &State) -> impl Iterator<Item = Granted<'_>> {
     state.secret_records().filter_map(|it| Some((&**it, it.grant.as_deref()?)))
@@ -115,16 +86,16 @@ fn removal(secret: &SecretOrConfig) -> Change {
 pub(super) fn replace(
     state: &State,
     issuer: &Issuer,
-    subject: &str,
+    claims: &Claims,
     new: &NewGrant,
 ) -> Result<Vec<Change>, ConvertError> {
-    let claims = new.user_info.iter().filter_map(Value::as_object).flat_map(|info| info.keys());
+    let user_info = new.user_info.as_ref().and_then(Value::as_object);
     let grant = RefreshGrant {
         issuer: issuer.name.clone(),
         issuer_url: issuer.url.clone(),
         client_id: issuer.client_id.clone().unwrap_or_default(),
-        subject: subject.to_owned(),
-        user_info_claims: claims.take(MAX_CLAIM_NAMES).cloned().collect(),
+        subject: claims.short_subject(),
+        user_info_claims: user_info.map(|it| claims.names_confirmed_by(it)).unwrap_or_default(),
         checked: None,
         interval: new.interval,
     };
@@ -178,47 +149,8 @@ pub fn rotate(state: &State, id: SecretOrConfigId, token: &Data) -> Vec<Change> 
     Vec::from_iter(rotated)
 }
 
-/// What an issuer says about a person now.
-#[derive(Debug)]
-pub enum Answer {
-    /// It refuses their token, for this reason.
-    Revoked(String),
-    /// It accepts their token.
-    Confirmed(Confirmation),
-}
-
-/// The claims that came with an accepted refresh token.
-#[derive(Debug)]
-pub struct Confirmation {
-    /// Those of a new ID token, which a provider need not send.
-    pub id_token: Option<Claims>,
-    /// Those of UserInfo, if it has answered.
-    pub user_info: Option<Claims>,
-    /// See [`interval`].
-    pub interval: Duration,
-}
-
-impl Confirmation {
-    /// Returns a claim of this user that the person has lost. That is known only if the source that
-    /// had it at the sign-in was read again.
-    fn lost_claim(&self, grant: &RefreshGrant, user: &User) -> Option<String> {
-        let of_person = |claims: &&Claims| claims.short_subject() == grant.subject;
-        let id_token = self.id_token.as_ref().filter(of_person);
-        let user_info = self.user_info.as_ref().filter(of_person);
-        let lost = user.rule.as_ref()?.claims.iter().find(|claim| {
-            let outermost = claim.name.split('.').next().unwrap_or_default();
-            let names = &grant.user_info_claims;
-            let from_user_info = names.contains(&claim.name) || names.contains(outermost);
-            let source = if from_user_info { user_info } else { id_token };
-            let mut fresh = id_token.into_iter().chain(user_info);
-            source.is_some() && !fresh.any(|claims| claims.has(&claim.name, &claim.value))
-        })?;
-        Some(format!("the claim {lost} is gone"))
-    }
-}
-
 /// Ends the sessions that an answer no longer supports, with a sentence for each user, and schedules the
-/// next check. `None` if a new sign-in has replaced the grant.
+/// next check. The answer must be [settled](Answer::settle). `None` if a new sign-in has replaced the grant.
 pub fn apply(
     state: &State,
     id: SecretOrConfigId,
@@ -228,8 +160,13 @@ pub fn apply(
     let (secret, grant) = find(state, id)?;
     let mut changes = vec![match answer {
         Answer::Revoked(_) => removal(secret),
-        Answer::Confirmed(Confirmation { interval, .. }) => {
-            let grant = RefreshGrant { checked: Some(now), interval: *interval, ..grant.clone() };
+        Answer::Confirmed(confirmation) => {
+            let grant = RefreshGrant {
+                user_info_claims: confirmation.user_info_claims(grant),
+                checked: Some(now),
+                interval: confirmation.interval,
+                ..grant.clone()
+            };
             Change::update(SecretOrConfig { grant: Some(Box::new(grant)), ..secret.clone() })
         }
     }];

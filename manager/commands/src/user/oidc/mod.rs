@@ -3,8 +3,9 @@
 //! A user is a role, plus the claims that a token must have. `provider` verifies the token, `claims`
 //! compares it with a user's rule, and `session` exchanges it for a short certificate or a session of
 //! the console. People get their token through `code_flow`; pipelines bring theirs. `grants` keeps a
-//! person's refresh token, and ends their sessions when the provider no longer vouches for them.
+//! person's refresh token, and ends their sessions when the provider's `answer` no longer vouches for them.
 
+pub mod answer;
 pub mod claims;
 pub mod code_flow;
 pub mod error;

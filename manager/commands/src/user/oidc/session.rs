@@ -114,8 +114,7 @@ impl Applicant<'_> {
             Change::Guard { key: stored.key(), expect: Precondition::Version(stored.meta.version) };
         let mut changes = vec![guard, Change::update(user)];
         if let Some(grant) = &self.grant {
-            let subject = self.claims.short_subject();
-            changes.extend(grants::replace(state, issuer, &subject, grant)?);
+            changes.extend(grants::replace(state, issuer, &self.claims, grant)?);
         }
         Ok(Decision { changes, outcome })
     }

@@ -1,7 +1,8 @@
 //! Gives an issuer's later answers to the sessions of its people.
 
 use super::*;
-use crate::user::oidc::grants::{self, Answer, Confirmation};
+use crate::user::oidc::answer::{Answer, Confirmation, is_revocation};
+use crate::user::oidc::grants;
 use weft_proto::object::Object;
 
 fn now() -> Timestamp {
@@ -77,6 +78,51 @@ fn a_claim_is_lost_only_if_its_source_was_read_again() {
     }
 }
 
+fn confirmed(id_token: &Value, user_info: &Value) -> Answer {
+    let [id_token, user_info] =
+        [id_token, user_info].map(|it| Some(Claims::of_user_info(it.clone())));
+    Answer::Confirmed(Confirmation { id_token, user_info, interval: Duration::from_secs(60) })
+}
+
+#[test]
+fn user_info_that_has_failed_at_the_sign_in_decides_after_its_first_answer() {
+    let (with, without) = (json!({"sub": "1", "groups": ["dev"]}), json!({"sub": "1"}));
+    let mut cluster = Cluster::with_offline_access();
+    cluster.sign_in_with("devs", "token", None);
+    cluster.answer(&confirmed(&with, &with));
+    assert_eq!(cluster.session_counts(), [0, 1]);
+    cluster.answer(&confirmed(&with, &without));
+    assert_eq!(cluster.session_counts(), [0, 0]);
+}
+
+#[test]
+fn user_info_without_the_person_is_no_answer_at_first_and_a_revocation_after_five_minutes() {
+    let full =
+        json!({"sub": "1", "name": "Alice", "preferred_username": "alice", "groups": ["dev"]});
+    let only_groups = json!({"sub": "1", "groups": ["dev"]});
+    let token = json!({"sub": "1", "iss": URL, "groups": ["dev"]});
+    // UserInfo at the sign-in and now; whether the person is absent.
+    for (first, later, is_absent) in [
+        (&full, &token, true),
+        (&full, &json!({"sub": "1"}), true),
+        (&only_groups, &token, true),
+        (&full, &json!({"sub": "1", "name": "Alice"}), false),
+        (&only_groups, &json!({"sub": "1"}), false),
+        // Dex always repeats its token.
+        (&token, &token, false),
+    ] {
+        let mut cluster = Cluster::with_offline_access();
+        cluster.sign_in_with("devs", "token", Some(first.clone()));
+        let (_, grant) = grants::list(&cluster.state).next().unwrap();
+        let revokes = [0, 299, 300].map(|seconds| {
+            let settled = confirmed(&token, later).settle(grant, Duration::from_secs(seconds));
+            settled.map(|it| matches!(it, Answer::Revoked(_)))
+        });
+        let expected = if is_absent { [None, None, Some(true)] } else { [Some(false); 3] };
+        assert_eq!(revokes, expected, "{first} {later}");
+    }
+}
+
 #[test]
 fn only_a_refusal_of_the_person_is_a_revocation() {
     let mut cluster = Cluster::with_offline_access();
@@ -96,7 +142,7 @@ fn only_a_refusal_of_the_person_is_a_revocation() {
     ] {
         let found = [None, Some(now())].map(|checked| {
             grant.checked = checked;
-            grants::is_revocation(&grant, status, &body)
+            is_revocation(&grant, status, &body)
         });
         assert_eq!(found, counts, "{status} {body}");
     }
