@@ -92,7 +92,7 @@ impl ControlService {
         let issuer = issuers::of_login(state, login)?;
         Ok(Authenticator {
             issuer,
-            cache: self.logins.providers.cache(state, issuer),
+            known: self.logins.providers.known(state, issuer),
             clients: &self.http_clients,
             clock: &*self.clock,
         })

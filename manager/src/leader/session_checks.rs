@@ -133,7 +133,7 @@ impl LeaderTerm {
         };
         let authenticator = Authenticator {
             issuer,
-            cache: providers.cache(&view, issuer),
+            known: providers.known(&view, issuer),
             clients: &self.loops.authorities,
             clock: &*self.loops.clock,
         };

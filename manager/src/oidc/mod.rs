@@ -2,10 +2,12 @@
 //! affects nothing else.
 
 mod cache;
+mod token_endpoint;
 
 use crate::acme::http_client::{AuthorityClients, Client, Purpose};
 use crate::oidc::cache::Cache;
-use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, LOCATION};
+use crate::oidc::token_endpoint::TokenEndpoint;
+use http::header::{ACCEPT, AUTHORIZATION, LOCATION};
 use http::request::Builder;
 use http::{Request, Response, StatusCode};
 use parking_lot::Mutex;
@@ -123,12 +125,19 @@ impl Discovered {
     }
 }
 
-/// What this manager has fetched. An issuer with other settings has another ID.
+/// What this manager has learned about one issuer.
 #[derive(Debug, Default)]
-pub(crate) struct Providers(Mutex<BTreeMap<SecretOrConfigId, Arc<Cache<Discovered>>>>);
+pub(crate) struct Known {
+    discovered: Cache<Discovered>,
+    token_endpoint: Mutex<TokenEndpoint>,
+}
+
+/// The same for all issuers. One with other settings has another ID.
+#[derive(Debug, Default)]
+pub(crate) struct Providers(Mutex<BTreeMap<SecretOrConfigId, Arc<Known>>>);
 
 impl Providers {
-    pub(crate) fn cache(&self, state: &State, (stored, _): Stored<'_>) -> Arc<Cache<Discovered>> {
+    pub(crate) fn known(&self, state: &State, (stored, _): Stored<'_>) -> Arc<Known> {
         let mut all = self.0.lock();
         all.retain(|id, _| state.secret_or_config(*id).is_some());
         all.entry(stored.id).or_default().clone()
@@ -138,14 +147,14 @@ impl Providers {
 /// Authenticates people and pipelines at one issuer.
 pub(crate) struct Authenticator<'a> {
     pub(crate) issuer: Stored<'a>,
-    pub(crate) cache: Arc<Cache<Discovered>>,
+    pub(crate) known: Arc<Known>,
     pub(crate) clients: &'a Arc<dyn AuthorityClients>,
     pub(crate) clock: &'a dyn Clock,
 }
 
 impl<'a> Authenticator<'a> {
     async fn discovered(&self, since: Option<Instant>) -> Result<Arc<Discovered>, LoginError> {
-        self.cache.get(since, discover(self.clients, self.issuer.1)).await
+        self.known.discovered.get(since, discover(self.clients, self.issuer.1)).await
     }
 
     async fn verify(&self, token: &str, audience: &str) -> Result<Claims, LoginError> {
@@ -229,6 +238,7 @@ impl<'a> Authenticator<'a> {
         token: &Data,
         store: impl FnOnce(Data) -> F,
     ) -> Result<Answer, LoginError> {
+        self.known.token_endpoint.lock().check_pause()?;
         let found = self.discovered(None).await?;
         let form = token_request::refresh_form(token.bytes());
         let response = self.exchange(&found, &form, REFRESH_TIMEOUT).await?;
@@ -253,31 +263,6 @@ impl<'a> Authenticator<'a> {
             user_info: user_info.map(Claims::of_user_info),
             id_token,
         }))
-    }
-
-    /// Sends a form to the token endpoint, and returns the response to the last way that was tried.
-    async fn exchange(
-        &self,
-        found: &Discovered,
-        form: &str,
-        limit: Duration,
-    ) -> Result<Response<Value>, LoginError> {
-        let mut response = Response::default();
-        for attempt in token_request::attempts(self.issuer, &found.provider.discovery, form) {
-            let request = Request::post(attempt.url)
-                .header(CONTENT_TYPE, "application/x-www-form-urlencoded");
-            let request = attempt
-                .authorization
-                .into_iter()
-                .fold(request, |request, value| request.header(AUTHORIZATION, value));
-            response = send(&found.client, request, attempt.form, limit).await?;
-            if response.status().is_success()
-                || !token_request::may_be_about_the_client(response.body())
-            {
-                break;
-            }
-        }
-        Ok(response)
     }
 }
 
