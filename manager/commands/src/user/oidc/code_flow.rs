@@ -146,6 +146,10 @@ pub fn denial(response: &Value, otherwise: &str) -> LoginError {
             "; have an admin check the issuer's scopes, client ID and secret"
         }
         "invalid_scope" => "; have an admin set the issuer's scopes with --scope",
+        // Keycloak's, for a person without the role of that name.
+        "not_allowed" => {
+            "; have an admin repeat \"weft issuer add\" with --replace, and without offline_access in --scope"
+        }
         _ => "",
     };
     LoginError::Denied(shortened(&format!("{error}{details}"), 400) + remedy)

@@ -52,7 +52,10 @@ pub fn interval(response: &Value, id_token: Option<&Claims>) -> Duration {
     // Entra ID has sent it as a string.
     let expires_in = &response["expires_in"];
     let access = expires_in.as_u64().or_else(|| expires_in.as_str()?.parse().ok());
-    let lifetime = access.into_iter().chain(id_token.and_then(Claims::lifetime_secs)).min();
+    // Keycloak's idle timeout, or 0 for none.
+    let refresh = response["refresh_expires_in"].as_u64().filter(|secs| *secs > 0);
+    let lifetime =
+        access.into_iter().chain(refresh).chain(id_token.and_then(Claims::lifetime_secs)).min();
     let interval = lifetime.map_or(Duration::MAX, |secs| Duration::from_secs(secs) / 4 * 3);
     interval.clamp(*INTERVALS.start(), *INTERVALS.end())
 }

@@ -85,6 +85,12 @@ impl Discovery {
         self.cloud_instance_name.is_some()
     }
 
+    fn is_keycloak(&self) -> bool {
+        self.token_endpoint
+            .as_ref()
+            .is_some_and(|it| it.ends_with("/protocol/openid-connect/token"))
+    }
+
     /// Checks whether a request for a refresh token needs `prompt=consent`, as the standard says. Entra
     /// ID needs none, and would then turn away everybody who may not consent for the organization.
     pub(super) fn needs_consent(&self) -> bool {
@@ -123,7 +129,9 @@ impl Discovery {
             );
             let is_listed =
                 self.scopes_supported.iter().flatten().any(|it| it == Issuer::OFFLINE_ACCESS);
-            if is_listed || self.is_google() {
+            // Keycloak sends a refresh token anyway. An offline one needs a role that people may lack, and
+            // outlives a sign-out there.
+            if (is_listed && !self.is_keycloak()) || self.is_google() {
                 scopes.push(Issuer::OFFLINE_ACCESS.to_owned());
             }
         }
