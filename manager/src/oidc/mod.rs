@@ -203,7 +203,7 @@ impl<'a> Authenticator<'a> {
         let found = self.discovered(None).await?;
         let response = self.exchange(&found, &flow.token_form(&code), REQUEST_TIMEOUT).await?;
         if !response.status().is_success() {
-            return Err(refusal(response, &code));
+            return Err(refusal(&redacted(response, &code)));
         }
         let tokens = response.into_body();
         let id_token = tokens["id_token"]
@@ -243,10 +243,11 @@ impl<'a> Authenticator<'a> {
         let form = token_request::refresh_form(token.bytes());
         let response = self.exchange(&found, &form, REFRESH_TIMEOUT).await?;
         if !response.status().is_success() {
+            let response = redacted(response, &String::from_utf8_lossy(token.bytes()));
             if is_revocation(grant, response.status().as_u16(), response.body()) {
-                return Ok(Answer::Revoked("the provider has revoked their sign-in".to_owned()));
+                return Ok(Answer::revoked(response.body()));
             }
-            return Err(refusal(response, &String::from_utf8_lossy(token.bytes())));
+            return Err(refusal(&response));
         }
         let tokens = response.into_body();
         if let Some(next) = grants::refresh_token(&tokens).filter(|next| next != token) {
@@ -266,11 +267,15 @@ impl<'a> Authenticator<'a> {
     }
 }
 
-/// Explains a refusal of the token endpoint, without the code or token that some providers quote.
-fn refusal(response: Response<Value>, secret: &str) -> LoginError {
-    let (status, mut body) = (response.status(), response.into_body());
-    if let Some(Value::String(text)) = body.get_mut("error_description") {
+/// Removes the code or token that some providers quote in a refusal.
+fn redacted(mut response: Response<Value>, secret: &str) -> Response<Value> {
+    if let Some(Value::String(text)) = response.body_mut().get_mut("error_description") {
         *text = text.replace(secret, "…");
     }
-    denial(&body, &format!("its token endpoint returns {status}"))
+    response
+}
+
+/// Explains a refusal of the token endpoint.
+fn refusal(response: &Response<Value>) -> LoginError {
+    denial(response.body(), &format!("its token endpoint returns {}", response.status()))
 }

@@ -3,6 +3,7 @@
 //! An issuer that is down, or that refuses Weft's own credentials, has said nothing about them.
 
 use crate::user::oidc::claims::Claims;
+use crate::user::oidc::error::shortened;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -63,6 +64,20 @@ pub struct Confirmation {
 }
 
 impl Answer {
+    /// Explains a [revocation](is_revocation). A record of the audit log has room for 256 bytes.
+    pub fn revoked(body: &Value) -> Self {
+        const REVOKED: &str = "the provider has revoked their sign-in";
+        Answer::Revoked(match body["error_description"].as_str().or(body["error"].as_str()) {
+            // Dex's words for every token that it has dropped.
+            Some(why) if why.contains("claimed by another client") => format!(
+                "{REVOKED}, as Dex does at another sign-in with the same client: register a client \
+                 for each cluster"
+            ),
+            Some(why) => format!("{REVOKED} ({})", shortened(why, 100)),
+            None => REVOKED.to_owned(),
+        })
+    }
+
     /// Returns the answer to act on, or `None` if it is too early to tell a leaver from an outage of the
     /// provider's directory. `absent_for` is the time since the first of such answers in a row.
     pub fn settle(self, grant: &RefreshGrant, absent_for: Duration) -> Option<Answer> {
