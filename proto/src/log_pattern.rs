@@ -134,6 +134,23 @@ mod tests {
     }
 
     #[test]
+    fn escape_sequences_are_not_searched() {
+        let pattern = LogPattern::new(&plain_text("32")).unwrap().unwrap();
+        for (line, matches) in [
+            ("\x1b[32mready\x1b[0m", false),
+            ("\x1b[38;5;132mready", false),
+            ("\x1b]8;;http://host/32\x1b\\link\x1b]8;;\x1b\\", false),
+            ("\x1b]0;title 32\x07ready", false),
+            ("\x1b[32mport 5432\x1b[0m", true),
+            ("3\x1b(B\x1b[m2", true),
+            ("\x1b]0;title\x0732", true),
+            ("\x1b[1~32\x1b", true),
+        ] {
+            assert_eq!(pattern.is_match(line.as_bytes()), matches, "{line:?}");
+        }
+    }
+
+    #[test]
     fn invalid_and_huge_patterns_are_refused() {
         let refusal = |text: &str| LogPattern::new(text).unwrap_err();
         assert_eq!(refusal("a("), InvalidPattern::Syntax("unclosed group".to_owned()));
