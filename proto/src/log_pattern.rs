@@ -8,8 +8,9 @@ use std::ops::Range;
 /// Response header of a manager that applies `grep` and `stack`. An older one ignores them.
 pub const SEARCH_HEADER: &str = "weft-log-search";
 
-/// Begins a change of color.
+/// Begins an escape sequence, such as a change of color.
 pub const ESCAPE: u8 = 0x1b;
+const BELL: u8 = 0x07;
 
 /// Maximum length of a pattern in bytes.
 const MAX_BYTES: usize = 1024;
@@ -62,10 +63,13 @@ impl LogPattern {
         }))
     }
 
-    /// Checks the text of one line, as it is and as it looks.
+    /// Checks the text of one line, without its escape sequences.
     pub fn is_match(&self, line: &[u8]) -> bool {
-        self.line.is_match(line)
-            || (line.contains(&ESCAPE) && self.line.is_match(&without_colors(line)))
+        if line.contains(&ESCAPE) {
+            self.line.is_match(&without_escapes(line))
+        } else {
+            self.line.is_match(line)
+        }
     }
 
     /// Searches many lines without an [`ESCAPE`] at once. No line before the result matches; those that
@@ -85,14 +89,32 @@ pub fn ignoring_case(pattern: &str) -> String {
     if pattern.is_empty() { String::new() } else { format!("(?i){pattern}") }
 }
 
-fn without_colors(line: &[u8]) -> Vec<u8> {
+fn without_escapes(line: &[u8]) -> Vec<u8> {
+    let mut text = Vec::with_capacity(line.len());
     let mut parts = line.split(|byte| *byte == ESCAPE);
-    let mut text = parts.next().unwrap_or_default().to_vec();
+    text.extend_from_slice(parts.next().unwrap_or_default());
     for part in parts {
-        let end = part.iter().position(u8::is_ascii_alphabetic).filter(|_| part.starts_with(b"["));
-        text.extend_from_slice(&part[end.map_or(0, |end| end + 1)..]);
+        text.extend_from_slice(after_sequence(part));
     }
     text
+}
+
+/// Skips the rest of the sequence in what lies between an [`ESCAPE`] and the next one, as the console's
+/// `ansi.js` does.
+fn after_sequence(part: &[u8]) -> &[u8] {
+    let (rest, inner) = match part {
+        // A string, such as a link or a title, ends at a bell or with the next sequence.
+        [b']' | b'P' | b'X' | b'^' | b'_', rest @ ..] => {
+            return rest.splitn(2, |byte| *byte == BELL).nth(1).unwrap_or_default();
+        }
+        [b'[', rest @ ..] => (rest, b' '..=b'?'),
+        _ => (part, b' '..=b'/'),
+    };
+    let length = rest.iter().take_while(|byte| inner.contains(*byte)).count();
+    match &rest[length..] {
+        [b'0'..=b'~', text @ ..] => text,
+        _ => rest,
+    }
 }
 
 fn without_anchors(pattern: &Hir) -> Hir {
