@@ -5,10 +5,12 @@ use crate::error_kind::ErrorKind;
 use crate::image::digest::FoundImage;
 use crate::tests::releases::stack::{migrating, plain, request, service};
 use crate::tests::world::World;
-use crate::{image, secret_or_config};
+use crate::{image, problem, secret_or_config};
 use weft_core::caller::Scope;
 use weft_core::fixture::{file, secret, stored_image};
 use weft_core::images::lookup_and_expiry;
+use weft_core::problems::Timeline;
+use weft_core::problems::history::History;
 use weft_proto::command::Change;
 use weft_proto::label::KnownLabel;
 use weft_proto::object::{Data, StoredImage};
@@ -93,6 +95,23 @@ fn changes_to_single_services_are_in_the_history_without_their_values() {
     world.write(["web", "worker"].map(|name| Change::remove(world.service_named(name))).into());
     world.pass(2);
     assert_eq!(world.history(), [], "it ends with the stack");
+}
+
+#[test]
+fn the_history_of_a_service_has_only_the_releases_that_changed_it() {
+    let mut world = World::with(vec![plain("web", "v1"), plain("worker", "v1")]);
+    world.deploy(vec![plain("web", "v2"), plain("worker", "v1")]);
+    world.deploy(vec![plain("web", "v2"), plain("worker", "v2")]);
+    let mut recorded = History::default();
+    recorded.record(&world.view(), &Timeline::new(world.now()));
+    let releases = |service: &str| {
+        let object_id = world.service_named(service).id.to_string();
+        let request = wire::ListHistoryRequest { object_id, ..Default::default() };
+        let listed = problem::history(&world.view(), recorded.joined(), None, &request);
+        Vec::from_iter(listed.entries.iter().map(|entry| entry.number))
+    };
+    assert_eq!(releases("web"), [1, 2]);
+    assert_eq!(releases("worker"), [1, 3]);
 }
 
 #[test]
