@@ -1,13 +1,14 @@
 //! Selects the problems and the history that a caller may see, and mutes problems. Pure.
 
 use crate::error::ApiError;
+use crate::release::listing;
 use weft_core::caller::Scope;
 use weft_core::problems::{MAX_EFFECTS, Timeline};
 use weft_core::store::State;
 use weft_core::transaction::Decision;
 use weft_proto::command::Change;
 use weft_proto::convert::ConvertError;
-use weft_proto::object::Cluster;
+use weft_proto::object::{Cluster, Service};
 use weft_proto::problem::{EntryKind, Mute};
 use weft_proto::spec::stack_of;
 use weft_proto::time::Timestamp;
@@ -65,10 +66,8 @@ pub fn history(
     request: &wire::ListHistoryRequest,
 ) -> wire::ListHistoryResponse {
     let service = request.object_id.parse().ok().and_then(|id| state.service(id));
-    let its_stack = service.and_then(|service| stack_of(&service.spec.labels));
     let is_selected = |entry: &wire::HistoryEntry| {
-        let is_its_release = entry.kind.parse() == Ok(EntryKind::Release)
-            && entry.stacks.iter().any(|it| Some(it.as_str()) == its_stack);
+        let is_its_release = service.is_some_and(|it| is_release_of(state, entry, it));
         let is_about_it = entry.object.as_ref().is_some_and(|it| it.id == request.object_id);
         (request.object_id.is_empty() || is_about_it || is_its_release)
             && (entry.ended_ms == 0 || entry.ended_ms >= request.since_ms)
@@ -84,6 +83,25 @@ pub fn history(
     entries.sort_by_key(|entry| entry.at_ms);
     let surplus = entries.len().saturating_sub(MAX_LISTED);
     wire::ListHistoryResponse { entries: entries.split_off(surplus), truncated: surplus > 0 }
+}
+
+/// Checks whether an entry is a release that has changed a service. Of a release that is no longer
+/// kept, only the time is known, so it counts unless it had ended before the service was created.
+fn is_release_of(state: &State, entry: &wire::HistoryEntry, service: &Service) -> bool {
+    let Some(stack) = stack_of(&service.spec.labels) else { return false };
+    if entry.kind.parse() != Ok(EntryKind::Release) || !entry.stacks.iter().any(|it| it == stack) {
+        return false;
+    }
+    // A stack that is deployed again after its removal repeats the numbers.
+    let kept = state
+        .releases_of(stack)
+        .into_iter()
+        .find(|it| it.number == entry.number && it.meta.created_at.as_millis() == entry.at_ms);
+    let name = service.spec.name.as_str();
+    match kept {
+        Some(release) => listing::changes(release).iter().any(|it| it.service == name),
+        None => entry.ended_ms == 0 || entry.ended_ms >= service.meta.created_at.as_millis(),
+    }
 }
 
 /// Checks whether the caller may mute a problem. A stack's users may not mute it for others.
