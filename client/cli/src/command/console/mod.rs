@@ -171,3 +171,14 @@ impl Drop for TemporaryFile {
         drop(fs::remove_file(&self.0));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_context_that_is_named_after_its_user_is_not_repeated() {
+        assert_eq!(display_name("otto", "otto"), "otto");
+        assert_eq!(display_name("otto", "prod"), "otto, prod");
+    }
+}
