@@ -100,7 +100,7 @@ fn connect_as_user(context: &CliContext) -> anyhow::Result<Cluster> {
     let name = match context.context_in_use()? {
         Some((name, Remote::Ssh(_))) => format!("root over SSH, {name}"),
         Some((name, Remote::Bundle(bundle))) => {
-            format!("{}, {name}", bundle.identity.name)
+            display_name(bundle.identity.name.as_str(), name.as_str())
         }
         None => "local socket".to_owned(),
     };
@@ -114,6 +114,11 @@ fn connect_as_user(context: &CliContext) -> anyhow::Result<Cluster> {
         connecting.boxed()
     };
     Ok(Cluster::new(&name, Arc::new(connect)))
+}
+
+/// Names a user and their context, which is often named after them.
+fn display_name(user: &str, context: &str) -> String {
+    if user == context { user.to_owned() } else { format!("{user}, {context}") }
 }
 
 /// Prints a login link. Standard output gets only the link, for scripts.
