@@ -1,5 +1,10 @@
 // Creates elements, and patches the DOM in place without losing focus, selection or scroll position.
 
+let redraw = () => {};
+export const onRedraw = (draw) => { redraw = draw; };
+// Asks for the page to be drawn again.
+export const refresh = () => redraw();
+
 // h('a.name', { href }, 'text', element, [more]) creates an element. Handlers are properties: onclick.
 /** @type {(what: string, attributes?: object, ...children: unknown[]) => any} */
 export const h = (what, attributes, ...children) => {

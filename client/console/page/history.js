@@ -2,10 +2,11 @@
 
 import { h } from './dom.js';
 import { request, store } from './store.js';
-import { filter, filterText, link, nodeName, refresh, state, table } from './components.js';
+import { link, nodeName, refresh, state, table } from './components.js';
+import { filter, matching } from './controls.js';
 import { clock } from './format.js';
+import { noRows } from './tables.js';
 
-const FILTER = 'Filter events';
 const PLACES = { node: 'nodes', service: 'services', task: 'tasks', network: 'networks' };
 
 const name = (event) => {
@@ -21,17 +22,15 @@ const columns = [
 ];
 
 const eventTable = (label, rows) => table({
-  label, columns, empty: 'Nothing happened in the last 15 minutes.',
+  label, columns, empty: noRows(store.events, 'Nothing happened in the last 15 minutes.'),
   rows: rows.map((event) => ({ ...event, key: `${event.revision} ${event.kind} ${event.id}`, health: undefined })),
 });
 
 export function events() {
-  const text = filterText(FILTER);
-  const matches = (event) => !text || `${event.kind} ${event.name} ${event.text} ${nodeName(event.node ?? '')}`.toLowerCase().includes(text);
-  return { title: 'Events', content: [h('div.bar', {}, filter(FILTER), h('span.quiet', {}, 'Every change since 15 minutes before you opened the console. ', h('a', { href: '#/history' }, 'History'), ' has the last week.')), eventTable('Events', store.events.filter(matches))] };
+  const rows = matching(store.events, (event) => [event.kind, event.name, event.text, nodeName(event.node ?? '')]);
+  return { title: 'Events', content: [h('div.bar', {}, filter('Filter events'), h('span.quiet', {}, 'Every change since 15 minutes before you opened the console. ', h('a', { href: '#/history' }, 'History'), ' has the last week.')), eventTable('Events', rows)] };
 }
 
-const AUDIT = 'Filter changes';
 // Minimum interval between two fetches: most revisions are not user changes.
 const MIN_INTERVAL = 5_000;
 let audited = { revision: -1, at: 0, records: [], error: '', busy: false };
@@ -49,9 +48,7 @@ async function read() {
 
 export function audit() {
   if (audited.revision < store.revision && !audited.busy && Date.now() - audited.at > MIN_INTERVAL) read();
-  const text = filterText(AUDIT);
-  const rows = audited.records
-    .filter((record) => !text || `${record.actor} ${record.summary}`.toLowerCase().includes(text))
+  const rows = matching(audited.records, (record) => [record.actor, record.summary])
     .map((record) => ({ ...record, key: `${record.revision} ${record.summary}` }));
   const changes = [
     at,
@@ -61,6 +58,6 @@ export function audit() {
   ];
   const content = audited.error
     ? h('p.says', {}, audited.error)
-    : table({ label: 'Changes by users', rows, columns: changes, empty: audited.revision < 0 ? 'Loading…' : 'There are no such changes.' });
-  return { title: 'Audit log', content: [h('div.bar', {}, filter(AUDIT)), content] };
+    : table({ label: 'Changes by users', rows, columns: changes, empty: audited.revision < 0 ? 'Loading…' : noRows(audited.records, 'There are no changes.') });
+  return { title: 'Audit log', content: [h('div.bar', {}, filter('Filter changes')), content] };
 }

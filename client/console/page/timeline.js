@@ -2,21 +2,27 @@
 // Shows the problems, releases and restarts of the last week.
 
 import { h, svg } from './dom.js';
-import { address, choice, chosen, empty, filter, filterText, link, paged, problemAddress, prose, section, state } from './components.js';
+import { address, empty, link, problemAddress, prose, section, state } from './components.js';
+import { choice, chosen, filter, matching, paged } from './controls.js';
 import { clock, day, duration, minute, timeTicks } from './format.js';
 import { icon } from './icons.js';
 import { releaseState } from './releases.js';
 import { remote, withRemote } from './remote.js';
 import { now } from './store.js';
+import { noRows } from './tables.js';
 
 // In milliseconds: between two fetches for counts and marks; and how far logs go beyond an entry.
 const INTERVAL = 15_000;
 const AFTER = 60_000;
 const MAX_LANES = 12;
-const [KIND, PERIOD, FILTER] = ['Kind of entry', 'Period of the history', 'Filter the history'];
+const [KIND, PERIOD] = ['Kind of entry', 'Period of the history'];
+/** @type {[string, string][]} */
+const KINDS = [['', 'All'], ['problem', 'Problems'], ['release', 'Releases'], ['restart', 'Restarts']];
+/** @type {[number, string][]} In hours. */
+const PERIODS = [[168, 'Week'], [24, 'Day'], [1, 'Hour']];
 
-/** @returns {Entry[] | undefined} The newest first. */
-export const entries = () => remote('/api/history', INTERVAL).data?.entries;
+/** @param {string} [object] The ID of the object that they are about. @returns {Entry[] | undefined} The newest first. */
+export const entries = (object) => remote(object ? `/api/history?${new URLSearchParams({ object })}` : '/api/history', INTERVAL).data?.entries;
 
 /** @param {string} service */
 export const restarts = (service) => entries()?.reduce((sum, { what, id, number }) => sum + (what === 'restart' && id === service ? number : 0), 0);
@@ -27,7 +33,7 @@ export const logsAround = ({ kind, id, name }, at) => ['service', 'stack'].inclu
 /** @param {Entry} entry */
 function pageOf(entry) {
   if (entry.what === 'problem') return `${problemAddress(entry.key)}?at=${entry.at}`;
-  if (entry.what === 'restart') return logsAround(entry, entry.at);
+  if (entry.what === 'restart') return logsAround(entry, endOf(entry));
   return entry.kind === 'stack' ? address('stacks', entry.name, 'releases') : address('services', entry.id);
 }
 
@@ -74,15 +80,14 @@ function lanes(all, longest) {
 
 /** @param {Record<string, string>} scope A `stack`, an `object`, or nothing. */
 export const timeline = (scope) => withRemote(`/api/history?${new URLSearchParams(scope)}`, (/** @type {{ entries: Entry[], truncated: boolean }} */ listed) => {
-  const periods = [[168, 'Week'], [24, 'Day'], [1, 'Hour']];
-  const [kind, length] = [chosen(KIND, ''), chosen(PERIOD, 168) * 3_600_000];
-  const all = listed.entries.filter((entry) => (!kind || entry.what === kind) && endOf(entry) > now() - length
-    && [entry.title, entry.name, ...entry.details].join(' ').toLowerCase().includes(filterText(FILTER)));
+  const [kind, length] = [chosen(KIND, KINDS), chosen(PERIOD, PERIODS) * 3_600_000];
+  const chosenOnes = listed.entries.filter((entry) => (!kind || entry.what === kind) && endOf(entry) > now() - length);
+  const all = matching(chosenOnes, (entry) => [entry.title, entry.name, entry.details]);
   const [count, more] = paged('History', all.length);
   const shown = all.slice(0, count);
   return [
-    h('div.bar', {}, filter(FILTER), choice(KIND, [['', 'All'], ['problem', 'Problems'], ['release', 'Releases'], ['restart', 'Restarts']]), choice(PERIOD, periods)),
-    all.length ? lanes(all, length) : empty('Nothing of this kind has happened in that time.'),
+    h('div.bar', {}, filter('Filter the history'), choice(KIND, KINDS), choice(PERIOD, PERIODS)),
+    all.length ? lanes(all, length) : empty(noRows(chosenOnes, 'Nothing of this kind has happened in that time.')),
     [...new Set(shown.map(({ at }) => day(at)))].map((date) => section(date === day(now()) ? 'Today' : date, entryList(shown.filter(({ at }) => day(at) === date)))),
     more,
     listed.truncated && h('p.legend', {}, 'Older entries are left out. The history of a stack or service goes further back.'),
