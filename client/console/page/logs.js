@@ -1,22 +1,21 @@
 // Shows the logs of a stack, service or task. Nodes do the searching.
 
 import { h } from './dom.js';
+import { isFormatted, logControls, selection } from './log-controls.js';
 import { readable } from './log-json.js';
 import { read, row } from './log-lines.js';
-import { find, now, query, store } from './store.js';
+import { find, store } from './store.js';
 import { sleep } from './stream.js';
-import { dayAndTime, plural } from './format.js';
+import { plural } from './format.js';
 
 // Numbers of lines: in a page, on the screen, from all tasks for one page, and in a download.
 const PAGE = 500;
 const MAX_SHOWN = 5_000;
 const MAX_READ = 20_000;
 const MAX_DOWNLOAD = 100_000;
-// In milliseconds: before reconnecting, in which a burst of lines becomes one redraw, and after the last key.
+// In milliseconds: before reconnecting, and in which a burst of lines becomes one redraw.
 const RETRY = 2_000;
 const BATCH = 100;
-const TYPING = 400;
-const RANGES = [['', 'Any time'], [15, 'Last 15 minutes'], [60, 'Last hour'], [1_440, 'Last 24 hours'], ['custom', 'From … to …']];
 
 const byTime = (a, b) => a.at - b.at;
 const isNotice = (line) => line.note && (line.mark === 'missing' || !line.at);
@@ -25,24 +24,11 @@ const isNotice = (line) => line.note && (line.mark === 'missing' || !line.at);
 class Logs extends HTMLElement {
   connectedCallback() {
     const button = (text, onclick) => h('button', { type: 'button', onclick }, text);
-    const moment = (name) => {
-      const at = new Date(Number(query().get(name))).getTime();
-      return h('input', { type: 'datetime-local', step: 1, value: at > 0 && dayAndTime(at).replace(' ', 'T'), oninput: () => this.reload(TYPING) });
-    };
-    [this.since, this.until] = [moment('since'), moment('until')];
-    this.period = h('span.period', {}, h('label', {}, 'From', this.since), h('label', {}, 'to', this.until));
-    this.range = h('select', { 'aria-label': 'Time range', onchange: () => this.reload(0) }, RANGES.map(([value, text]) => h('option', { value }, text)));
-    if (this.since.value || this.until.value) this.range.value = 'custom';
-    this.search = h('input.filter', { type: 'search', maxlength: 200, placeholder: 'Search all stored lines', 'aria-label': 'Search the logs', oninput: () => this.reload(TYPING) });
-    const stack = this.getAttribute('stack');
-    const names = [...store.services.values()].filter((service) => stack && service.stack === stack).map(({ name }) => name).sort();
-    this.service = h('select', { 'aria-label': 'Service', onchange: () => this.reload(0) }, ['', ...names].map((value) => h('option', { value }, value || 'All services')));
-    this.pretty = h('input', { type: 'checkbox', onchange: () => this.reformat() });
     this.pause = button('Pause', () => this.setPaused(!this.frozen));
     this.older = button('Older lines', () => this.showOlder());
     this.output = h('div.output', { tabindex: 0, role: 'log', 'aria-live': 'off', 'aria-label': 'Logs', onscroll: () => this.hasScrolledUp() && this.setPaused(true) });
     [this.gaps, this.note] = [h('p.says.calm'), h('p.quiet')];
-    this.replaceChildren(h('div.bar', {}, this.search, names.length > 0 && this.service, this.range, this.period, h('label', {}, this.pretty, 'Format JSON'),
+    this.replaceChildren(h('div.bar', {}, logControls(this.getAttribute('stack'), (delay) => this.reload(delay), () => this.reformat()),
       h('span.buttons', {}, this.pause, this.older, button('Download', (event) => this.download(event.target)))), this.gaps, this.output, this.note);
     this.reload(0);
   }
@@ -53,8 +39,8 @@ class Logs extends HTMLElement {
 
   // Managers count lines for each task.
   each(total) {
-    const { value } = this.service;
-    const tasks = value ? [...store.tasks.values()].filter((task) => store.services.get(task.service)?.name === value).length : Number(this.getAttribute('tasks'));
+    const { service } = this;
+    const tasks = service ? [...store.tasks.values()].filter((task) => store.services.get(task.service)?.name === service).length : Number(this.getAttribute('tasks'));
     return Math.ceil(total / Math.max(1, tasks));
   }
 
@@ -67,11 +53,10 @@ class Logs extends HTMLElement {
     this.stop?.abort();
     this.stop = new AbortController();
     const { signal } = this.stop;
-    const [isCustom, search] = [this.range.value === 'custom', this.search.value];
-    this.period.hidden = !isCustom;
-    const since = isCustom ? Date.parse(this.since.value) : this.range.value && now() - this.range.value * 60_000;
-    const source = this.service.value ? { target: this.service.value } : { target: this.getAttribute('target'), stack: this.getAttribute('stack') };
-    this.query = { ...source, search, since, until: isCustom && Date.parse(this.until.value) + 999 };
+    const stack = this.getAttribute('stack');
+    const { service, search, since, until } = selection(stack);
+    this.service = service;
+    this.query = { ...service ? { target: service } : { target: this.getAttribute('target'), stack }, search, since, until };
     this.pattern = search ? new RegExp(search.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&'), 'gi') : undefined;
     // No more lines are shown than any one task may send, or those of a busy task would be missing among them.
     this.page = Math.min(PAGE, Math.max(50, this.each(MAX_READ)));
@@ -164,7 +149,7 @@ class Logs extends HTMLElement {
   draw() {
     const { output, frozen, state } = this;
     this.trim();
-    const rows = new Map((frozen ?? this).lines.map((line) => [line, this.drawn.get(line) ?? row(this.pretty.checked ? readable(line) : line, !this.hasAttribute('single'), this.pattern)]));
+    const rows = new Map((frozen ?? this).lines.map((line) => [line, this.drawn.get(line) ?? row(isFormatted() ? readable(line) : line, !this.hasAttribute('single'), this.pattern)]));
     // Rows that stay are not touched, which keeps the selection.
     const kept = new Set(rows.values());
     for (const child of [...output.children]) if (!kept.has(child)) child.remove();
@@ -204,7 +189,7 @@ class Logs extends HTMLElement {
         this.draw();
       }
       const href = URL.createObjectURL(new Blob(texts, { type: 'text/plain' }));
-      h('a', { href, download: `${this.service.value || this.getAttribute('name')}.log` }).click();
+      h('a', { href, download: `${this.service || this.getAttribute('name')}.log` }).click();
       setTimeout(() => URL.revokeObjectURL(href), 60_000);
     } catch (error) {
       this.notices.add(`the download failed: ${error.message}`);
