@@ -7,9 +7,11 @@ import { address, buttons, command, empty, facts, joined, link, problemAddress, 
 import { confirm, quoted } from './dialog.js';
 import { ago, capitalized, clock, duration } from './format.js';
 import { icon } from './icons.js';
+import { outside } from './missing.js';
+import { parameter } from './parameters.js';
 import { releaseList, releasesPath, rollBackStack } from './releases.js';
 import { remote, withRemote } from './remote.js';
-import { hasQuorum, isLive, mayChange, query, store } from './store.js';
+import { hasQuorum, isLive, mayChange, store } from './store.js';
 import { entries, entryList, logsAround } from './timeline.js';
 
 // Problems in a list that show the last lines of a task. Each costs a request to its node.
@@ -102,10 +104,11 @@ export function problemView(key) {
   const { data } = remote('/api/history');
   /** @type {Entry[]} */
   const times = data?.entries.filter((/** @type {Entry} */ one) => one.what === 'problem' && one.key === key) ?? [];
-  const asked = times.find(({ at, ended }) => ended && String(at) === query().get('at'));
+  const asked = times.find(({ at, ended }) => ended && String(at) === parameter('at'));
   const active = asked ? undefined : store.problems.find((one) => one.key === key);
   const entry = asked ?? (active ? times.find(({ ended }) => !ended) : times[0]);
   const subject = active ?? entry;
+  if (!subject && data && store.me.stack) return outside();
   if (!subject) return { title: 'Problem', content: withRemote('/api/history', () => empty(['There is no such problem now, and none in the last week that you may see. ', h('a', { href: '#/problems' }, 'All problems')])) };
   const began = active?.since ?? entry?.at ?? 0;
   const [task, logs, page] = [entry?.task || subject.task, logsAround(subject, began), objectPage(subject)];

@@ -3,9 +3,11 @@
 import { h } from './dom.js';
 import { find, now, store, withoutPasswords } from './store.js';
 import { changeImage, remove, restart, rollBack, runNow, scale, start, stop } from './actions.js';
-import { buttons, byHealth, excerpt, facts, joined, link, list, missing, networkLink, progress, prose, rank, section, stackLink, state, table, tabs, time } from './components.js';
+import { buttons, byHealth, excerpt, facts, joined, link, list, networkLink, progress, prose, rank, section, stackLink, state, table, tabs, time } from './components.js';
 import { clock, duration } from './format.js';
 import { logs } from './logs.js';
+import { gone, ifRemoved } from './missing.js';
+import { parameter, setParameters } from './parameters.js';
 import { problemList } from './problems.js';
 import { remote, withRemote } from './remote.js';
 import { routeTable } from './routes.js';
@@ -64,6 +66,8 @@ function update(service) {
     update.active && update.message && h('p', {}, update.message));
 }
 
+const keepEnded = ({ target }) => target.isConnected && setParameters({ ended: target.open ? 'shown' : '' });
+
 function status(service, spec, tasks) {
   const ended = tasks.filter((task) => task.health === 'past').sort((a, b) => b.since - a.since);
   const imageOf = spec?.image ? (task) => spec.other_images[task.id] ?? spec.image : undefined;
@@ -87,7 +91,7 @@ function status(service, spec, tasks) {
     update(service),
     section('Tasks', [
       taskTable(`Tasks of ${service.name}`, tasks.filter((task) => task.health !== 'past').sort(byHealth), 'It runs no tasks.', { first: 5, without: ['Service'] }),
-      ended.length > 0 && h('details', { 'data-key': 'ended' }, h('summary', {}, `Ended tasks (${ended.length})`),
+      ended.length > 0 && h('details', { 'data-key': 'ended', open: parameter('ended') === 'shown', ontoggle: keepEnded }, h('summary', {}, `Ended tasks (${ended.length})`),
         taskTable(`Ended tasks of ${service.name}`, ended, '', { first: 10, without: ['Service', ...USAGE], imageOf })),
     ]),
     section('Use', [
@@ -99,9 +103,13 @@ function status(service, spec, tasks) {
   ];
 }
 
+const removed = (target, tab) => (tab === 'logs'
+  ? { title: 'Logs of a removed service', content: logs({ target, name: target }) }
+  : { title: 'Service', content: gone('Service', link('services', target, 'Open its logs', 'logs')) });
+
 export function service(target, tab) {
   const found = find(store.services, target);
-  if (!found) return tab === 'logs' ? { title: 'Logs of a removed service', content: logs({ target, name: target }) } : missing('Service', link('services', target, 'Look for its logs', 'logs'));
+  if (!found) return ifRemoved('Service', target, () => removed(target, tab));
   const { id, name } = found;
   const tasks = [...store.tasks.values()].filter((task) => task.service === id);
   const path = `/api/services/${id}/spec`;

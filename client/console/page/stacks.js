@@ -2,8 +2,9 @@
 
 import { h } from './dom.js';
 import { mayChange, mayReadSecrets, store } from './store.js';
-import { buttons, byHealth, command, excerpt, joined, list, missing, networkLink, problemHealth, rank, section, stackLink, state, tabs, time } from './components.js';
+import { buttons, byHealth, command, excerpt, joined, list, networkLink, problemHealth, rank, section, stackLink, state, tabs, time } from './components.js';
 import { logs } from './logs.js';
+import { gone, outside } from './missing.js';
 import { problemList } from './problems.js';
 import { releaseList, releasesPath, rollBackStack } from './releases.js';
 import { stackMap } from './stack-map.js';
@@ -81,9 +82,10 @@ function status({ name, services, problems }) {
 }
 
 export function stack(name, tab) {
+  if (store.me.stack && name !== store.me.stack) return outside();
   const found = all().find((one) => one.name === name);
   const views = new Map([
-    ['status', () => (found ? status(found) : missing('Stack').content)],
+    ['status', () => (found ? status(found) : gone('Stack'))],
     ['logs', () => logs({ stack: name, name, tasks: [...store.tasks.values()].filter((task) => store.services.get(task.service)?.stack === name).length })],
     ['releases', () => withRemote(releasesPath(name), (rows) => releaseList(name, rows))],
     ['history', () => timeline({ stack: name })],

@@ -5,10 +5,12 @@ import { find, mayChange, store } from './store.js';
 import { buttons, byHealth, choice, chosen, excerpt, facts, link, list, networkLink, nodeLink, nodeName, prose, rank, serviceLink, state, table, time } from './components.js';
 import { remote } from './remote.js';
 import { logs } from './logs.js';
+import { ifRemoved } from './missing.js';
 import { shell, shellButton } from './shell.js';
 import { USAGE, gaps, usageColumns, usageFacts } from './stats.js';
 
 const WHICH = 'Which tasks';
+const KINDS = [['present', 'Present'], ['trouble', 'Not running'], ['past', 'Past']];
 
 // A node that is down reports nothing, so the last state of its tasks means little.
 const isLost = (task) => task.health !== 'past' && store.nodes.get(task.node)?.state === 'down';
@@ -38,14 +40,14 @@ const SHOWN = {
 };
 
 export function tasks() {
-  const which = chosen(WHICH, 'present');
+  const which = chosen(WHICH, KINDS);
   return {
     title: 'Tasks',
     content: [which !== 'past' && gaps(), list({
       label: 'All tasks', columns, without: which === 'past' ? USAGE : [], empty: 'There are no such tasks.',
       rows: [...store.tasks.values()].filter(SHOWN[which]).sort(which === 'past' ? (a, b) => b.since - a.since : byHealth),
       filter: 'Filter by name, node or message', text: (task) => [task.name, nodeName(task.node), message(task), condition(task)],
-      controls: choice(WHICH, [['present', 'Present'], ['trouble', 'Not running'], ['past', 'Past']]),
+      controls: choice(WHICH, KINDS),
     })],
   };
 }
@@ -55,7 +57,7 @@ export function task(target, tab) {
   const id = found?.id ?? target;
   const output = logs({ target: id, name: found?.name ?? id, single: true });
   // Logs outlive the record of their task.
-  if (!found) return { title: `Task ${id.slice(0, 12)}`, aside: state('past', 'no longer listed'), content: output };
+  if (!found) return ifRemoved('Task', id, () => ({ title: `Task ${id.slice(0, 12)}`, aside: state('past', 'no longer listed'), content: output }));
   if (tab === 'logs') return { title: `Logs of ${found.name}`, aside: [state(found.health, condition(found)), h('span.buttons', {}, link('tasks', id, 'About the task'))], content: output };
   if (tab === 'shell' && mayChange()) {
     return { title: `Shell in ${found.name}`, aside: [state(found.health, condition(found)), h('span.buttons', {}, link('tasks', id, 'Back to the task'))], content: shell(found) };
