@@ -14,8 +14,9 @@ const DASH = '–';
 
 const stats = () => remote('/api/stats');
 const RANGE = 'Period of the plots';
-const seconds = () => chosen(RANGE, 3_600);
-export const rangeChoice = () => choice(RANGE, [[3_600, 'Hour'], [86_400, 'Day'], [604_800, 'Week']]);
+const RANGES = [[3_600, 'Hour'], [86_400, 'Day'], [604_800, 'Week']];
+const seconds = () => chosen(RANGE, RANGES);
+export const rangeChoice = () => choice(RANGE, RANGES);
 const history = (kind, id) => remote(`/api/stats/${kind}/${id}?seconds=${seconds()}`, STEP);
 const show = (value, format) => (value === null || value === undefined ? DASH : format(value));
 
@@ -100,18 +101,25 @@ export function gaps(test = () => true) {
   const nodes = (data?.missing ?? []).filter(({ id }) => test(id));
   const lines = [...new Set(nodes.map(({ reason }) => reason))].map((reason) => {
     const links = nodes.filter((node) => node.reason === reason).map(({ id, name }) => nodeLink(id, name));
-    return h('p', {}, `No measurements from ${links.length > 1 ? 'nodes' : 'node'} `, joined(links, 5), `: ${reason}.`);
+    return h('p', {}, `Cannot read the measurements of ${links.length > 1 ? 'nodes' : 'node'} `, joined(links, 5), `: ${reason}.`);
   });
   return h('div.gaps', { 'data-key': 'gaps' }, error && h('p', {}, `${data ? 'Measurements are not up to date' : 'No measurements'}: ${error}`), lines);
+}
+
+// Each node stores its own measurements, so those of a node that does not answer exist, but cannot be read.
+function whyBlank(kind, object) {
+  const silent = stats().data?.missing ?? [];
+  if (kind === 'nodes' && silent.some(({ id }) => id === object.id)) return 'Its measurements are stored on it, and are shown when it answers again.';
+  return kind !== 'nodes' && silent.length ? 'The nodes that answer have no measurements for this period.' : 'No measurements for this period yet.';
 }
 
 // The space of a plot is kept while it loads, so that the page does not jump.
 function card(name, value, kind, object, options) {
   const { data, error } = history(kind, object.id);
-  const releases = (entries() ?? []).filter((entry) => entry.what === 'release' && (kind === 'nodes' || entry.id === object.id || entry.stacks.includes(object.stack)));
+  const releases = (entries(kind === 'nodes' ? '' : object.id) ?? []).filter((entry) => entry.what === 'release');
   const drawn = data && plot({ name, step: 1000 * data.step_seconds, end: data.end || now(), length: 1000 * seconds(), releases, ...options(data) });
   return h('figure.plot', { 'data-key': name }, h('figcaption', {}, h('span.quiet', {}, name), value),
-    drawn ?? h('p.blank', {}, data ? 'No measurements for this period yet.' : error || 'Loading…'));
+    drawn ?? h('p.blank', {}, data ? whyBlank(kind, object) : error || 'Loading…'));
 }
 
 export const usagePlots = (kind, object) => h('div.plots', {}, resources(kind).map((resource) => {
