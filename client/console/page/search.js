@@ -1,5 +1,5 @@
 // @ts-check
-// Finds any object by a part of its name, ID, image or address.
+// Finds any object by a part of its name, ID, image, port or address.
 
 import { h } from './dom.js';
 import { address } from './components.js';
@@ -18,7 +18,7 @@ function streamed() {
   const services = [...store.services.values()];
   return [
     ...[...new Set(services.map(({ stack }) => stack))].filter(Boolean).map((name) => item('stacks', { id: name, name })),
-    ...services.map((service) => item('services', service, service.runs)),
+    ...services.map((service) => item('services', service, [service.runs, ...service.ports].join(' '))),
     ...[...store.nodes.values()].map((node) => item('nodes', node, node.address)),
     ...[...store.networks.values()].map((network) => item('networks', network)),
     ...[...store.tasks.values()].filter(({ health }) => health !== 'past').map((task) => item('tasks', task)),
@@ -57,7 +57,7 @@ export function openSearch() {
     else return;
     event.preventDefault();
   };
-  const input = h('input', { placeholder: 'Name, ID, image or address', 'aria-label': 'Search', autocapitalize: 'off', spellcheck: 'false', oninput: draw });
+  const input = h('input', { placeholder: 'Name, ID, image, port or address', 'aria-label': 'Search', autocapitalize: 'off', spellcheck: 'false', oninput: draw });
   const dialog = h('dialog.search', { 'aria-label': 'Search', onkeydown: press, onclick: (/** @type {Event} */ { target }) => { if (target === dialog) dialog.close(); } }, input, results, gaps);
   draw();
   showDialog(dialog);
