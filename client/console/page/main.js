@@ -8,6 +8,7 @@ import { problemView, problemsView } from './problems.js';
 import { historyView } from './timeline.js';
 import { network, networks } from './networks.js';
 import { node, nodes } from './nodes.js';
+import { visit } from './parameters.js';
 import { overview } from './overview.js';
 import { onRedraw } from './components.js';
 import { routes } from './routes.js';
@@ -73,14 +74,14 @@ function draw() {
   else if (store.seen) view = rest[0] && one ? one(...rest) : all();
   const main = morph(document.querySelector('main'), h('main', { id: 'main', tabindex: -1 }, banner(),
     h('div.title', { 'data-key': 'title' }, h('h1', { tabindex: -1 }, view.title), view.aside),
-    h('div.view', { 'data-key': location.hash }, view.content)));
+    h('div.view', { 'data-key': visit() }, view.content)));
   document.title = [view.title, store.cluster, 'Weft'].filter(Boolean).join(' · ');
-  if (drawn !== null && drawn !== location.hash) {
+  if (drawn !== null && drawn !== visit()) {
     // The view changed: move the focus to its heading, for screen readers and keyboards.
     scrollTo(0, 0);
     (main.querySelector('.open .terminal textarea') ?? main.querySelector('h1')).focus({ preventScroll: true });
   }
-  drawn = location.hash;
+  drawn = visit();
 }
 
 // Coalesces bursts of changes into one redraw.

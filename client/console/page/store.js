@@ -35,7 +35,6 @@ export const store = {
 export const now = () => Date.now() + store.ahead;
 export const isLive = () => store.state === 'live' && Date.now() - store.seen < STALE;
 export const hasQuorum = () => (store.managers.known ? Boolean(store.managers.leader) : true) && !store.problems.some(({ cause }) => cause === 'no-majority');
-export const query = () => new URLSearchParams(location.hash.split('?')[1]);
 export const mayChange = () => store.me.role !== 'viewer';
 export const mayReadSecrets = () => store.me.role !== 'viewer';
 // Managers send a viewer a mark in place of each variable's value and of a command's arguments.
