@@ -24,6 +24,8 @@ pub(crate) struct Exchange<'a> {
     pub(crate) sent: u64,
     /// Time from the first byte of the request to the last byte of the response.
     pub(crate) duration: Duration,
+    /// The same until the response began, or the client left. A stream or a WebSocket adds nothing.
+    pub(crate) response_time: Duration,
     /// Time from forwarding the request to receiving the response headers; `None` if it was not
     /// forwarded.
     pub(crate) task_duration: Option<Duration>,

@@ -2,6 +2,7 @@
 
 use crate::accept::Shared;
 use crate::completed_request::Exchange;
+use crate::response_counts::{LastBatch, ResponseCounts};
 use crate::samples;
 use crate::state::RoutedService;
 use crate::task_traffic::TaskTraffic;
@@ -14,7 +15,7 @@ use weft_probes::{Sample, Samples};
 use weft_proto::TaskId;
 use weft_proto::stats::CLIENT_GONE;
 use weft_proto::time::Timestamp;
-use weft_proto::wire::{HttpTraffic, RequestSample};
+use weft_proto::wire::{HttpTraffic, RequestSample, ResponseBatch};
 use weft_routes::{Action, Scheme};
 
 /// Upper bounds of the duration histogram's buckets, in milliseconds.
@@ -39,6 +40,7 @@ struct ServiceCounts {
     abandoned: u64,
     tasks: BTreeMap<TaskId, TaskTraffic>,
     samples: Samples,
+    responses: ResponseCounts,
 }
 
 impl RequestCounts {
@@ -81,6 +83,9 @@ impl ServiceCounts {
         self.failed += u64::from(exchange.status >= 500 && !exchange.error.is_empty());
         let has_moved_on = exchange.status == CLIENT_GONE && exchange.duration < ABANDONED_AFTER;
         self.abandoned += u64::from(exchange.status == CLIENT_GONE && !has_moved_on);
+        if !has_moved_on && exchange.service.is_some() {
+            self.responses.add(exchange);
+        }
         let now = Instant::now();
         if !has_moved_on && self.samples.has_room(now) {
             let Exchange { duration, status, task_id: task, .. } = *exchange;
@@ -165,6 +170,7 @@ pub(crate) struct Metrics {
     pub(crate) requests: Vec<RequestCounts>,
     pub(crate) lost_lines: Arc<AtomicU64>,
     pub(crate) started: Timestamp,
+    pub(crate) last_batch: Arc<Mutex<LastBatch>>,
 }
 
 impl Metrics {
@@ -175,6 +181,19 @@ impl Metrics {
             .filter_map(|thread| Some(thread.lock().get(service)?.samples.report(service, false)))
             .flatten()
             .collect()
+    }
+
+    /// Takes the response times from the threads, each of which waits only while they are moved.
+    pub(crate) fn response_batch(&self, confirmed: u64) -> ResponseBatch {
+        let mut taken = Vec::new();
+        for thread in &self.requests {
+            for (name, counts) in thread.lock().iter_mut() {
+                taken.extend(counts.responses.take().map(|times| (name.clone(), times)));
+            }
+        }
+        let mut last = self.last_batch.lock().unwrap_or_else(PoisonError::into_inner);
+        let (number, services) = last.next(confirmed, taken);
+        ResponseBatch { number, router_started_ms: self.started.as_millis(), services }
     }
 
     /// Renders all metrics.

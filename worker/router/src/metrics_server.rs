@@ -1,4 +1,5 @@
-//! Serves the metrics as `GET /metrics`, and samples of requests as `POST /samples`, over a Unix socket.
+//! Serves the metrics as `GET /metrics`, samples of requests as `POST /samples`, and response times as
+//! `POST /response-times`, over a Unix socket.
 
 use crate::metrics::Metrics;
 use crate::probe::RouteProber;
@@ -35,11 +36,13 @@ pub(crate) async fn serve(listener: UnixListener, metrics: Metrics, prober: Arc<
         tokio::spawn(async move {
             let (metrics, prober) = (&metrics, &*prober);
             let service = service_fn(|request: Request<Incoming>| async move {
-                let response = if request.method() == Method::POST && request.uri() == "/samples" {
-                    let query = wire::SampleQuery::decode(
-                        request.into_body().collect().await.map_err(io::Error::other)?.to_bytes(),
-                    )?;
+                let is_post = request.method() == Method::POST;
+                let response = if is_post && request.uri() == "/samples" {
+                    let query = wire::SampleQuery::decode(body(request).await?)?;
                     Response::new(sample(metrics, prober, query).encode_to_vec())
+                } else if is_post && request.uri() == "/response-times" {
+                    let query = wire::ResponseBatchRequest::decode(body(request).await?)?;
+                    Response::new(metrics.response_batch(query.confirmed).encode_to_vec())
                 } else {
                     respond(metrics, &request).map(String::into_bytes)
                 };
@@ -52,6 +55,10 @@ pub(crate) async fn serve(listener: UnixListener, metrics: Metrics, prober: Arc<
                 .await;
         });
     }
+}
+
+async fn body(request: Request<Incoming>) -> io::Result<Bytes> {
+    Ok(request.into_body().collect().await.map_err(io::Error::other)?.to_bytes())
 }
 
 fn sample(

@@ -4,6 +4,7 @@ use crate::services::Services;
 use std::net::Ipv4Addr;
 use std::time::SystemTime;
 use weft_proto::assignment::Assignment;
+use weft_proto::wire::ResponseTimes;
 
 fn exchange(service: Option<&'static str>, status: u16, error: &'static str) -> Exchange<'static> {
     Exchange {
@@ -16,6 +17,7 @@ fn exchange(service: Option<&'static str>, status: u16, error: &'static str) -> 
         status,
         sent: 100,
         duration: Duration::from_millis(25),
+        response_time: Duration::from_millis(2),
         task_duration: None,
         task_id: None,
         service,
@@ -32,6 +34,7 @@ fn metrics(requests: Vec<RequestCounts>) -> Metrics {
         shared: Arc::new(Shared::new(1).unwrap()),
         requests,
         lost_lines: Arc::default(),
+        last_batch: Arc::default(),
         started: Timestamp::from_millis(1500),
     }
 }
@@ -117,4 +120,59 @@ fn the_latest_requests_of_a_task_are_summed_over_the_threads() {
         let line = format!(r#"_latest_requests{{service="web",task_id="{task}",status={end}"#);
         assert!(page.contains(&line), "{page}");
     }
+}
+
+fn request(thread: &RequestCounts, target: &str, status: u16, millis: u64) {
+    let response_time = Duration::from_millis(millis);
+    thread.add(&Exchange { target, response_time, ..exchange(Some("web"), status, "") });
+}
+
+fn response_times(thread: RequestCounts) -> ResponseTimes {
+    metrics(vec![thread]).response_batch(0).services.remove(0).total.unwrap()
+}
+
+#[test]
+fn a_scanner_does_not_displace_the_slow_or_the_failing_path() {
+    // Letters, since digits would be folded into one path.
+    let word = |n: u32| String::from_iter(n.to_string().bytes().map(|it| char::from(it + 49)));
+    for status in [200, 404] {
+        let thread = RequestCounts::default();
+        for n in 1..=10_000 {
+            request(&thread, &format!("/{}", word(n)), status, u64::from(n % 20));
+            if n % 2000 == 0 {
+                request(&thread, &format!("/users/{n}/report?year={n}"), 200, 80);
+                request(&thread, "/pay", 503, 1);
+            }
+        }
+        let times = response_times(thread);
+        let (slow, failing) = (times.slowest(10)[0], times.failing(10)[0]);
+        assert_eq!((slow.path.as_str(), slow.duration_us), ("GET /users/*/report", 400_000));
+        assert_eq!((failing.path.as_str(), failing.errors), ("GET /pay", 5));
+        assert!(times.paths.len() <= 32);
+        assert_eq!(times.has_more_paths, status == 200);
+        assert_eq!(times.latencies.unwrap().requests(), 10_010);
+    }
+}
+
+#[test]
+fn a_long_stream_counts_with_the_time_until_it_began() {
+    let thread = RequestCounts::default();
+    for status in [101, 200] {
+        let duration = Duration::from_secs(3600);
+        thread.add(&Exchange { duration, ..exchange(Some("web"), status, "") });
+    }
+    let p99 = response_times(thread).latencies.unwrap().percentile(99);
+    assert_eq!(p99.map(|time| time.as_micros().div_ceil(1000)), Some(2));
+}
+
+#[test]
+fn response_times_are_sent_until_the_daemon_has_confirmed_them() {
+    let threads = vec![RequestCounts::default(), RequestCounts::default()];
+    let metrics = metrics(threads.clone());
+    let errors_after = |confirmed: u64| {
+        threads.iter().for_each(|thread| request(thread, "/", 500, 1));
+        let mut batch = metrics.response_batch(confirmed);
+        (batch.number, batch.services.remove(0).total.unwrap().errors)
+    };
+    assert_eq!([0, 0, 2].map(errors_after), [(1, 2), (2, 4), (3, 2)]);
 }

@@ -125,6 +125,7 @@ impl Router {
         let recorders =
             requests.iter().map(|counts| ThreadRecorder::new(access_log.lines(), counts.clone()));
         let metrics = Metrics {
+            last_batch: Arc::default(),
             shared: Arc::clone(&shared),
             requests: requests.clone(),
             lost_lines: access_log.lost(),

@@ -100,6 +100,7 @@ mod tests {
             status: 200,
             sent: 5,
             duration: Duration::from_micros(1_500),
+            response_time: Duration::ZERO,
             task_duration: None,
             task_id: None,
             service: None,

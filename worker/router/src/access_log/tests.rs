@@ -13,6 +13,7 @@ fn exchange(target: &str) -> Exchange<'_> {
         status: 200,
         sent: 5,
         duration: Duration::from_micros(12_345),
+        response_time: Duration::ZERO,
         task_duration: None,
         task_id: None,
         service: Some("web"),

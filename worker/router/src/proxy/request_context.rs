@@ -41,6 +41,7 @@ pub(crate) struct RequestContext {
     logged: bool,
     status: Option<StatusCode>,
     started_at: Instant,
+    response_time: Option<Duration>,
     sent_at: Option<Instant>,
     task_duration: Option<Duration>,
 }
@@ -74,6 +75,7 @@ impl RequestContext {
             logged: routes.settings().access_log,
             status: None,
             started_at: Instant::now(),
+            response_time: None,
             sent_at: None,
             task_duration: None,
         })
@@ -111,6 +113,7 @@ impl RequestContext {
     /// Records the status that is sent to the client.
     pub(crate) fn set_status(&mut self, status: StatusCode) {
         self.status = Some(status);
+        self.response_time = Some(self.started_at.elapsed());
     }
 }
 
@@ -123,6 +126,7 @@ impl Drop for RequestContext {
         };
         let target = self.head.uri.path_and_query();
         let gone = self.status.is_none() && self.error.is_empty();
+        let duration = self.started_at.elapsed();
         let exchange = Exchange {
             client: self.origin.client,
             tls: self.client.tls(),
@@ -132,7 +136,8 @@ impl Drop for RequestContext {
             target: target.map_or("", |target| target.as_str()),
             status: self.status.map_or(CLIENT_GONE, |status| status.as_u16()),
             sent: self.sent,
-            duration: self.started_at.elapsed(),
+            duration,
+            response_time: self.response_time.unwrap_or(duration),
             task_duration: self.task_duration,
             service: self.service(),
             task: self.open.as_ref().map(ActiveRequest::task),
