@@ -16,8 +16,19 @@ const MAX_SKEW: Duration = Duration::from_secs(2);
 /// Returns the end of the history by the node's clock. If that is wrong, the node's latest step
 /// still lines up with those of the others.
 pub(super) fn end(node: Timestamp, manager: Timestamp) -> Timestamp {
+    history_end(now(node, manager))
+}
+
+/// Returns the manager's time, unless the node's clock differs from it.
+pub(super) fn now(node: Timestamp, manager: Timestamp) -> Timestamp {
     let agree = node.since(manager).max(manager.since(node)) < MAX_SKEW;
-    history_end(if agree { manager } else { node })
+    if agree { manager } else { node }
+}
+
+/// Returns the size that a report may have, given what the manager has asked for.
+pub(super) fn size_limit(max_bytes: u64) -> usize {
+    let asked = usize::try_from(max_bytes).ok().filter(|bytes| (1..MAX_BYTES).contains(bytes));
+    asked.unwrap_or(MAX_BYTES)
 }
 
 /// The histories of a node, newest point first. Services are by ID.
@@ -89,8 +100,7 @@ impl Histories {
 
 /// Drops histories until a report has at most `max_bytes`: those of tasks first, never the machine's.
 pub(super) fn shrink(stats: &mut NodeStats, max_bytes: u64) {
-    let asked = usize::try_from(max_bytes).ok().filter(|bytes| (1..MAX_BYTES).contains(bytes));
-    let limit = asked.unwrap_or(MAX_BYTES);
+    let limit = size_limit(max_bytes);
     if stats.encoded_len() <= limit {
         return;
     }

@@ -9,6 +9,7 @@ mod history;
 mod port_probes;
 mod reading;
 mod report;
+mod responses;
 mod sample;
 #[cfg(test)]
 mod tests;
@@ -19,6 +20,7 @@ use history::Histories;
 use parking_lot::Mutex;
 use prost::Message;
 use reading::Reading;
+use responses::{Period, ResponseMeter};
 use sample::Sample;
 use std::collections::{BTreeSet, VecDeque};
 use std::path::PathBuf;
@@ -50,6 +52,8 @@ const ROUTER_TIMEOUT: Duration = Duration::from_millis(500);
 const ARCHIVE_TIMEOUT: Duration = Duration::from_millis(1800);
 /// Maximum size of the router's samples of requests.
 const MAX_SAMPLE_BYTES: usize = 3 << 20;
+/// Maximum size of its response times: enough for tens of thousands of busy services.
+const MAX_BATCH_BYTES: usize = 32 << 20;
 /// Maximum number of problems with routes in a report.
 const MAX_ROUTE_PROBLEMS: usize = 500;
 /// A reading this long before the end of a step still ends it: timers do not follow the wall clock.
@@ -90,6 +94,9 @@ pub struct Sampler {
     traffic: Mutex<TrafficMeter>,
     /// When the router was last asked. Held meanwhile, so that its counters arrive in order.
     router_asked: tokio::sync::Mutex<Option<Instant>>,
+    responses: Mutex<ResponseMeter>,
+    /// Held while the router is asked for those, since each request confirms the one before it.
+    taking_responses: tokio::sync::Mutex<()>,
     archive: Arc<tokio::sync::Mutex<Archive>>,
     port_prober: Prober,
 }
@@ -102,6 +109,8 @@ impl Sampler {
             current: Default::default(),
             traffic: Mutex::new(TrafficMeter::new(config.clock.timestamp())),
             router_asked: Default::default(),
+            responses: Mutex::new(ResponseMeter::new(config.clock.timestamp())),
+            taking_responses: Default::default(),
             archive: Arc::new(tokio::sync::Mutex::new(Archive::new(config.dir.clone()))),
             port_prober: Prober::default(),
             config: Arc::new(config),
@@ -127,10 +136,14 @@ impl Sampler {
         desired: &Desired,
     ) -> wire::NodeStats {
         if let Some(query) = &request.samples {
-            let routed = timeout(ROUTER_TIMEOUT, self.request_samples(query)).await.ok().flatten();
-            let mut all = routed.unwrap_or_default();
+            let routed = self.ask_router("/samples", query.encode_to_vec(), MAX_SAMPLE_BYTES);
+            let mut all: wire::RequestSamples =
+                timeout(ROUTER_TIMEOUT, routed).await.ok().flatten().unwrap_or_default();
             all.samples.extend(port_probes::sample(&self.port_prober, query, desired));
             return wire::NodeStats { samples: Some(all), ..wire::NodeStats::default() };
+        }
+        if request.response_times {
+            return self.report_responses(request, desired).await;
         }
         let end =
             history::end(self.config.clock.timestamp(), Timestamp::from_millis(request.now_ms));
@@ -168,6 +181,40 @@ impl Sampler {
         stats
     }
 
+    /// Reports the response times of a range. Its last step is the open one, so they are up to date.
+    async fn report_responses(
+        &self,
+        request: wire::NodeStatsRequest,
+        desired: &Desired,
+    ) -> wire::NodeStats {
+        let now =
+            history::now(self.config.clock.timestamp(), Timestamp::from_millis(request.now_ms));
+        let range = Range::covering(request.range_seconds);
+        self.count_responses(desired).await;
+        let mut period = Period::new(request.service_ids.into_iter().collect(), request.history);
+        let read = self.with_archive(move |archive| {
+            for (age, sample) in archive.read(range, now).enumerate() {
+                period.add(age, &sample.responses);
+            }
+            period
+        });
+        let mut stats = wire::NodeStats {
+            response_times: Some(wire::ResponseTimesReport::default()),
+            ..wire::NodeStats::default()
+        };
+        if let Ok(Some(mut period)) = timeout(ARCHIVE_TIMEOUT, read).await {
+            // After the stored steps, so that one which ends meanwhile is not counted twice.
+            period.add(0, self.responses.lock().open_step());
+            let report = period.into_report();
+            stats.step_seconds = range.step.as_secs();
+            stats.truncated = report.encoded_len() > history::size_limit(request.max_bytes);
+            if !stats.truncated {
+                stats.response_times = Some(report);
+            }
+        }
+        stats
+    }
+
     async fn measure(
         &self,
         desired: watch::Receiver<Arc<Desired>>,
@@ -180,10 +227,11 @@ impl Sampler {
             let reading = self.read().await;
             self.record(Arc::clone(&reading));
             let state = Arc::clone(&desired.borrow());
-            self.count_traffic(&state).await;
+            futures::future::join(self.count_traffic(&state), self.count_responses(&state)).await;
             if let Some(last) = last.replace(Arc::clone(&reading)) {
                 let traffic = self.traffic.lock().end_step();
-                let sample = Sample::between((&*last, &*reading), end, traffic, &state);
+                let mut sample = Sample::between((&*last, &*reading), end, traffic, &state);
+                sample.responses = self.responses.lock().end_step();
                 // The queue is full only after the disk has stalled for an hour.
                 let _ = samples.try_send((end, sample));
             }
@@ -256,17 +304,35 @@ impl Sampler {
         }
     }
 
+    async fn count_responses(&self, desired: &Desired) {
+        let take = async {
+            let _taking = self.taking_responses.lock().await;
+            let request = self.responses.lock().request().encode_to_vec();
+            if let Some(batch) = self.ask_router("/response-times", request, MAX_BATCH_BYTES).await
+            {
+                self.responses.lock().observe(batch, desired);
+            }
+        };
+        // The router sends a batch again that has not arrived.
+        let _ = timeout(ROUTER_TIMEOUT, take).await;
+    }
+
     /// Returns `None` if the router does not answer.
-    async fn request_samples(&self, query: &wire::SampleQuery) -> Option<wire::RequestSamples> {
+    async fn ask_router<T: Message + Default>(
+        &self,
+        path: &str,
+        query: Vec<u8>,
+        max_bytes: usize,
+    ) -> Option<T> {
         let stream = UnixStream::connect(self.config.router_dir.as_ref()?.join("metrics.sock"))
             .await
             .ok()?;
-        let request = http::Request::post("/samples").body(query.encode_to_vec()).ok()?;
-        let response = weft_http::exchange(stream, request, MAX_SAMPLE_BYTES)
+        let request = http::Request::post(path).body(query).ok()?;
+        let response = weft_http::exchange(stream, request, max_bytes)
             .await
             .ok()
             .filter(|it| it.status().is_success())?;
-        wire::RequestSamples::decode(response.body().as_slice()).ok()
+        T::decode(response.body().as_slice()).ok()
     }
 
     async fn router_page(&self) -> String {

@@ -1,6 +1,7 @@
 //! Defines what a node stores about one step, and how short steps add up to a long one. Pure.
 
 use crate::stats::report::Span;
+use crate::stats::responses;
 use crate::stats::traffic::Traffic;
 use prost::Message;
 use std::cmp::Reverse;
@@ -10,7 +11,7 @@ use std::time::Duration;
 use weft_desired::Desired;
 use weft_proto::stats::STEP;
 use weft_proto::time::Timestamp;
-use weft_proto::wire::HttpTraffic;
+use weft_proto::wire::{HttpTraffic, ResponseTimes};
 
 /// Maximum number of services in a sample, at 40 to 64 bytes each. The largest ones stay.
 pub(super) const MAX_SERVICES: usize = 1000;
@@ -31,6 +32,9 @@ pub(super) struct Sample {
     /// By ID, since a name may pass to a service of another stack.
     #[prost(btree_map = "string, message", tag = "4")]
     pub(super) services: BTreeMap<String, Amounts>,
+    /// By the ID of their service too.
+    #[prost(btree_map = "string, message", tag = "20")]
+    pub(super) responses: BTreeMap<String, ResponseTimes>,
     /// The most bytes in use on the file system of each directory.
     #[prost(btree_map = "string, uint64", tag = "5")]
     pub(super) disks: BTreeMap<String, u64>,
@@ -79,13 +83,14 @@ impl Sample {
             traffic: None,
         };
         let disks = to.disks.iter().map(|(dir, space)| (dir.clone(), space.used)).collect();
-        Sample { step: 0, measured_ms, machine, services, disks }
+        Sample { step: 0, measured_ms, machine, services, disks, ..Sample::default() }
     }
 
     /// Adds another part of the step.
     pub(super) fn include(&mut self, part: &Sample) {
         self.measured_ms = self.measured_ms.saturating_add(part.measured_ms);
         self.machine.include(&part.machine);
+        responses::include(&mut self.responses, &part.responses, MAX_SERVICES);
         for (id, amounts) in &part.services {
             self.services.entry(id.clone()).or_default().include(amounts);
         }

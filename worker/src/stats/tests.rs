@@ -50,6 +50,7 @@ fn used(memory_bytes: u64) -> Sample {
         machine: amounts,
         services: [(task(1).service.to_string(), amounts)].into(),
         disks: [("/".to_owned(), memory_bytes * 2)].into(),
+        ..Sample::default()
     }
 }
 
@@ -198,6 +199,40 @@ async fn a_restarted_sampler_continues_the_history_and_knows_the_recent_errors()
     assert!(matches!(memory[..], [7, a, b] if a > 0 && b > 0), "{memory:?}");
     assert_eq!(stats.step_seconds, 30);
     assert_eq!(stats.routes[0].service_id, task(1).service.as_str());
+}
+
+#[tokio::test(start_paused = true)]
+async fn response_times_outlast_the_daemon_and_include_the_step_that_is_open() {
+    let (dir, state) = (tempfile::tempdir().unwrap(), routed(1, "a.test"));
+    let times = |requests: u64| wire::ResponseTimes {
+        latencies: Some(wire::Latencies { first_bucket: 80, counts: vec![requests] }),
+        paths: vec![wire::PathStats { errors: requests, ..Default::default() }],
+        ..Default::default()
+    };
+    let responses = [(task(1).service.to_string(), times(3))].into();
+    Archive::new(dir.path().to_owned()).record(at(1), &Sample { responses, ..used(1) });
+    let sampler = sampler(dir.path());
+    sleep(STEP * 2 + SETTLE).await;
+    let web = wire::ServiceResponseTimes {
+        service: "web".to_owned(),
+        total: Some(times(2)),
+        ..Default::default()
+    };
+    let router_started_ms = at(1).as_millis();
+    let batch = wire::ResponseBatch { number: 1, router_started_ms, services: vec![web] };
+    sampler.responses.lock().observe(batch, &state);
+
+    for (range_seconds, points) in [(3600, vec![3, 0, 2]), (604_800, vec![5])] {
+        let request = wire::NodeStatsRequest {
+            response_times: true,
+            history: true,
+            range_seconds,
+            ..Default::default()
+        };
+        let web = sampler.report(request, &state).await.response_times.unwrap().services.remove(0);
+        assert_eq!(web.history.iter().map(wire::Latencies::requests).collect::<Vec<_>>(), points);
+        assert_eq!(web.total, Some(times(5)));
+    }
 }
 
 #[test]
