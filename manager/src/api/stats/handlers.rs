@@ -28,6 +28,7 @@ pub(in crate::api) async fn get(
     let range = request.history.then(|| Range::covering(request.range_seconds));
     let mut query = wire::NodeStatsRequest {
         history: request.history,
+        response_times: request.response_times,
         range_seconds: request.range_seconds,
         now_ms: now.as_millis(),
         service_ids: named.iter().map(ToString::to_string).collect(),
@@ -45,6 +46,13 @@ pub(in crate::api) async fn get(
         asked.push(ask(api, node, query.clone()));
     }
     let reports: stats::Reports = join_all(asked).await.into_iter().collect();
+    if request.response_times {
+        let range = Range::covering(request.range_seconds);
+        let sum = || stats::response_times::summarize(&view, scope, &named, &reports, range);
+        let response = block_in_place_if_large(&view, sum);
+        let (shown, end_ms) = (api.shown(&view), now.as_millis());
+        return Ok(wire::GetStatsResponse { shown, end_ms, ..response });
+    }
     let response =
         block_in_place_if_large(&view, || stats::summarize(&view, scope, &named, &reports, range));
     let end_ms = if request.history { history_end(now).as_millis() } else { 0 };

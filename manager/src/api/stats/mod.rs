@@ -1,6 +1,7 @@
 //! Joins the nodes' measurements with the state: names, reservations, limits and sums. Pure.
 
 pub(super) mod handlers;
+mod response_times;
 
 use std::collections::{BTreeMap, BTreeSet};
 use weft_core::caller::Scope;
@@ -9,6 +10,9 @@ use weft_proto::object::{Node, Service, Task};
 use weft_proto::stats::{Range, STEP};
 use weft_proto::wire::{NodeStats, ResourceUsage, RouteStats, UsageStats};
 use weft_proto::{NodeId, ServiceId, wire};
+
+const TOO_LARGE: &str = "its history is too large for one response; ask for fewer services";
+const SLOW_DISK: &str = "its history did not arrive: its disk is slow";
 
 /// The report of each node, or why there is none.
 pub(super) type Reports = BTreeMap<NodeId, Result<NodeStats, &'static str>>;
@@ -133,11 +137,9 @@ fn why_missing(
         Err(reason) => return Some(*reason),
     };
     if report.step_seconds == step.as_secs() {
-        report
-            .truncated
-            .then_some("its history is too large for one response; ask for fewer services")
+        report.truncated.then_some(TOO_LARGE)
     } else {
-        Some("its history did not arrive: its disk is slow")
+        Some(SLOW_DISK)
     }
 }
 
@@ -227,7 +229,7 @@ mod tests {
     use weft_proto::spec::STACK_LABEL;
 
     /// Service 1, of stack `shop`, has tasks 1 and 2 on node 1. Service 2 has task 3 on node 2.
-    fn cluster() -> State {
+    pub(super) fn cluster() -> State {
         let (mut shop, other) = (service(1, 2), service(2, 1));
         shop.spec.labels.insert(STACK_LABEL.to_owned(), "shop".to_owned());
         shop.spec.task.reservations.memory_bytes = 100;
