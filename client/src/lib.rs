@@ -20,6 +20,7 @@ pub mod logs;
 mod pushback;
 pub mod release;
 mod retry;
+pub mod route_stats;
 pub mod service_change;
 #[doc(hidden)]
 pub mod settings;

@@ -24,7 +24,8 @@ pub(crate) struct StatsArgs {
     /// List tasks
     #[arg(long, conflicts_with = "routes")]
     tasks: bool,
-    /// List the HTTP requests, errors and latency of each service in the last five minutes
+    /// List the HTTP requests, errors and latency of each service in the last five minutes;
+    /// `weft route stats` has percentiles and paths
     #[arg(long)]
     routes: bool,
     /// Output format
@@ -40,6 +41,7 @@ pub(super) async fn run(context: &CliContext, args: &StatsArgs) -> anyhow::Resul
         services: args.services.clone(),
         history: false,
         range_seconds: 0,
+        response_times: false,
         read: client.read_options(),
     };
     let stats = client.read(&request, Control::get_stats).await?;
@@ -50,6 +52,9 @@ pub(super) async fn run(context: &CliContext, args: &StatsArgs) -> anyhow::Resul
         show(args.format, &render::rows(&stats.tasks), render::tasks)?;
     } else if args.routes {
         show(args.format, &render::route_rows(&stats.routes), render::routes)?;
+        if matches!(args.format, Format::Table) && !stats.routes.is_empty() {
+            eprintln!("For percentiles, and slow and failing paths, run: weft route stats SERVICE");
+        }
     } else {
         show(args.format, &render::rows(&stats.services), render::services)?;
     }

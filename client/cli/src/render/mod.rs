@@ -27,6 +27,7 @@ pub(crate) mod release;
 pub(crate) mod route;
 pub(crate) mod route_contexts;
 pub(crate) mod route_explain;
+pub(crate) mod route_stats;
 pub(crate) mod secret_or_config;
 pub(crate) mod service;
 pub(crate) mod service_details;

@@ -161,10 +161,14 @@ pub(crate) fn routes(rows: &[RouteRow]) -> String {
 
 /// Says why the numbers of a node are not included.
 pub(crate) fn missing(node: &wire::MissingStats) -> String {
-    table::one_line(&format!("no measurements from node {}: {}", node.hostname, node.reason))
+    let name = match node.hostname.as_str() {
+        "" => "another node".to_owned(),
+        hostname => format!("node {hostname}"),
+    };
+    table::one_line(&format!("no measurements from {name}: {}", node.reason))
 }
 
-fn or_dash(text: Option<String>) -> String {
+pub(super) fn or_dash(text: Option<String>) -> String {
     text.unwrap_or_else(|| "-".to_owned())
 }
 

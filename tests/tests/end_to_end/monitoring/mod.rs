@@ -9,4 +9,5 @@ mod metrics;
 pub(crate) mod notifications;
 pub(crate) mod outages;
 pub(crate) mod problems;
+mod route_stats;
 pub(crate) mod stats;

@@ -33,7 +33,8 @@ fn check_history(cluster: &Cluster) -> anyhow::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let has_peak = |range_seconds: u64| {
         let services = vec!["hungry".to_owned()];
-        let request = wire::GetStatsRequest { services, history: true, range_seconds, read: None };
+        let request =
+            wire::GetStatsRequest { services, history: true, range_seconds, ..Default::default() };
         let stats = runtime.block_on(async {
             let channel = Endpoint::from_shared(socket.clone()).ok()?.connect().await.ok()?;
             ControlClient::new(channel).get_stats(request).await.ok()

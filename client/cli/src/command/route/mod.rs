@@ -6,6 +6,7 @@ mod explain;
 mod import;
 mod ls;
 mod planned;
+mod stats;
 
 pub(in crate::command) use explain::explain_url;
 
@@ -25,6 +26,8 @@ pub(crate) enum RouteCommand {
     Ls(ListArgs),
     /// Explain which route matches a request, and why the others do not
     Explain(explain::ExplainArgs),
+    /// Show response times as percentiles, and the slowest and the failing paths
+    Stats(stats::StatsArgs),
     /// Check the routes in stack files without deploying them
     Import(import::ImportArgs),
     /// Add a route to a service without restarting its tasks
@@ -44,6 +47,7 @@ pub(super) async fn run(context: &CliContext, command: RouteCommand) -> anyhow::
     match command {
         RouteCommand::Ls(list) => ls::run(context, list).await?,
         RouteCommand::Explain(args) => return explain::run(context, &args).await,
+        RouteCommand::Stats(args) => stats::run(context, &args).await?,
         RouteCommand::Import(args) => import::run(context, &args).await?,
         RouteCommand::Create(args) => create_rm::create(context, &args).await?,
         RouteCommand::Rm(args) => create_rm::remove(context, &args).await?,
