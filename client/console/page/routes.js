@@ -2,7 +2,7 @@
 
 import { h } from './dom.js';
 import { now, store } from './store.js';
-import { byHealth, list, problemHealth, problemsOf, rank, serviceLink, serviceLinks, state, table } from './components.js';
+import { byHealth, link, list, problemHealth, problemsOf, rank, serviceLink, serviceLinks, state, table } from './components.js';
 import { problemList } from './problems.js';
 import { withRemote } from './remote.js';
 import { gaps, trafficColumns } from './stats.js';
@@ -61,6 +61,7 @@ const columns = [
   { name: 'State', kind: 'status', by: rank, cell: (route) => state(route.health, route.status) },
   { name: 'Service', kind: 'line', by: serviceName, cell: (route) => h('span.whole', {}, serviceLink(route.service), route.port && h('span.quiet', {}, `:${route.port}`)) },
   { name: 'Certificate', kind: 'line', by: (route) => route.certificate?.expires ?? Infinity, cell: ({ certificate }) => certificate && state(certificate.health, certificate.status) },
+  { name: 'Statistics', kind: 'line', cell: (route) => !route.problem && link('routes', route.service, 'Response times') },
   { name: 'Details', kind: 'note', cell: (route) => route.problem || route.details },
 ];
 

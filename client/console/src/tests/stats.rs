@@ -30,6 +30,7 @@ fn measured() -> wire::GetStatsResponse {
             recent: Some(busy),
             history: vec![wire::HttpTraffic::default()],
         }],
+        response_times: None,
         missing: vec![wire::MissingStats {
             node_id: "n2".to_owned(),
             hostname: "two".to_owned(),
@@ -69,12 +70,41 @@ async fn use_stands_beside_reservation_and_limit_and_only_plots_ask_for_a_histor
 }
 
 #[tokio::test]
+async fn response_times_come_with_their_paths_and_the_nodes_that_are_missing() {
+    let latencies = Some(wire::Latencies { first_bucket: 0, counts: vec![2] });
+    let path = wire::PathStats {
+        path: "GET /pay".to_owned(),
+        latencies: latencies.clone(),
+        duration_us: 16,
+        errors: 1,
+        error_status: 503,
+    };
+    let total = Some(wire::ResponseTimes { latencies, paths: vec![path], ..Default::default() });
+    let services = vec![wire::ServiceResponseTimes { total, ..Default::default() }];
+    let response_times = Some(wire::ResponseTimesReport { services });
+    let response = wire::GetStatsResponse { response_times, ..measured() };
+    let fake = fixture::cluster(2).returns("GetStats", &response);
+    let browser = Browser::open(fixture::connect(&fake, "ada")).await;
+    let shown = browser.json("/api/routes/s1/stats?seconds=86400").await;
+    let pay = json!({
+        "path": "GET /pay", "requests": 2, "p50_us": 8, "p95_us": 8, "p99_us": 8,
+        "errors": 1, "error_status": 503,
+    });
+    assert_eq!(shown["stats"]["failing_paths"], json!([pay]));
+    assert_eq!(shown["missing"], json!([{"name": "two", "reason": "it did not respond"}]));
+    let request = fake.requests::<wire::GetStatsRequest>("GetStats").remove(0);
+    assert!(request.response_times && request.range_seconds == 86_400);
+}
+
+#[tokio::test]
 async fn stats_need_a_session_and_the_first_view_does_not_wait_for_them() {
     let fake = fixture::cluster(2);
     let browser = Browser::open(fixture::connect(&fake, "ada")).await;
     browser.live().await.next().await.unwrap();
     let anonymous = Browser { routes: browser.routes.clone(), cookie: String::new() };
-    for path in ["/api/stats", "/api/stats/nodes/n1", "/api/stats/services/s1"] {
+    for path in
+        ["/api/stats", "/api/stats/nodes/n1", "/api/stats/services/s1", "/api/routes/s1/stats"]
+    {
         assert_eq!(anonymous.get(path).await.status(), StatusCode::UNAUTHORIZED, "{path}");
     }
     assert_eq!(fake.calls("GetStats"), 0);

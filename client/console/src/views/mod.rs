@@ -3,6 +3,7 @@
 mod history;
 mod images;
 mod releases;
+mod response_times;
 mod routes;
 mod secrets;
 mod service;
@@ -21,6 +22,7 @@ pub(crate) fn routes() -> Router<Console> {
         .route("/api/stacks/{name}/releases/{number}/changes", get(releases::rollback))
         .route("/api/history", get(history::list))
         .route("/api/routes", get(routes::list))
+        .route("/api/routes/{id}/stats", get(response_times::of_service))
         .route("/api/volumes", get(volumes::list))
         .route("/api/volumes/{id}/backups", get(volumes::backups))
         .route("/api/images", get(images::list))

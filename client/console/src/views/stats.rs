@@ -132,6 +132,7 @@ async fn fetch(
         services,
         history: history.is_some(),
         range_seconds: history.unwrap_or_default().seconds,
+        response_times: false,
         read: STALE,
     };
     Ok(control.get_stats(request).await?.into_inner())
