@@ -11,6 +11,7 @@ import { node, nodes } from './nodes.js';
 import { visit } from './parameters.js';
 import { overview } from './overview.js';
 import { onRedraw } from './components.js';
+import { responseTimes } from './response-times.js';
 import { routes } from './routes.js';
 import { file, files } from './secrets.js';
 import { service, services } from './services.js';
@@ -29,7 +30,7 @@ const VIEWS = {
   stacks: [stacks, stack],
   services: [services, service],
   tasks: [tasks, task],
-  routes: [routes],
+  routes: [routes, responseTimes],
   volumes: [volumes, volume],
   images: [images],
   secrets: [files('secret'), file('secret')],

@@ -15,7 +15,7 @@ const DASH = '–';
 const stats = () => remote('/api/stats');
 const RANGE = 'Period of the plots';
 const RANGES = [[3_600, 'Hour'], [86_400, 'Day'], [604_800, 'Week']];
-const seconds = () => chosen(RANGE, RANGES);
+export const seconds = () => chosen(RANGE, RANGES);
 export const rangeChoice = () => choice(RANGE, RANGES);
 const history = (kind, id) => remote(`/api/stats/${kind}/${id}?seconds=${seconds()}`, STEP);
 const show = (value, format) => (value === null || value === undefined ? DASH : format(value));
@@ -81,7 +81,7 @@ export const usageColumns = (kind) => resources(kind).map((resource) => ({
 
 export const usageFacts = (kind, object) => resources(kind).map((resource) => [resource.name, usage(kind, object, resource)]);
 
-const latency = (us) => `${us < 100_000 ? (us / 1000).toFixed(1) : number(Math.round(us / 1000))} ms`;
+export const latency = (us) => `${us < 100_000 ? (us / 1000).toFixed(1) : number(Math.round(us / 1000))} ms`;
 const TRAFFIC = [
   { name: 'Requests', key: 'requests', format: number, counted: true },
   { name: 'Errors (5xx)', key: 'errors', format: number, counted: true },

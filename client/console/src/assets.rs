@@ -49,6 +49,7 @@ pub(crate) const FILES: &[File] = &[
     file!("ansi.js", SCRIPT),
     file!("remote.js", SCRIPT),
     file!("stacks.js", SCRIPT),
+    file!("response-times.js", SCRIPT),
     file!("routes.js", SCRIPT),
     file!("volumes.js", SCRIPT),
     file!("images.js", SCRIPT),
