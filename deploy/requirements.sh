@@ -9,8 +9,14 @@ deploy=$(cd "$(dirname "$0")" && pwd)
 . "$deploy/cache.sh"
 : "${CARGO:=cargo}"
 
+# For apt, qemu-kvm is a virtual package, which it refuses if several others provide it.
+case $(uname -m) in
+aarch64) apt_qemu=qemu-system-arm ;;
+*) apt_qemu=qemu-system-x86 ;;
+esac
+
 # What a group needs, and its packages for apt, dnf, pacman and zypper. "-" means that there is none.
-table='
+table="
 static  cc               gcc                    gcc                gcc                    gcc
 static  static-libc      libc6-dev              glibc-static       glibc                  glibc-devel-static
 static  awk              mawk                   gawk               gawk                   gawk
@@ -25,14 +31,14 @@ vagrant curl             curl                   curl               curl         
 vagrant ip               iproute2               iproute            iproute2               iproute2
 libvirt virsh            libvirt-clients        libvirt-client     libvirt                libvirt-client
 libvirt libvirtd         libvirt-daemon-system  libvirt-daemon-kvm libvirt                libvirt-daemon-qemu
-libvirt qemu             qemu-kvm               qemu-kvm           qemu-base              qemu
+libvirt qemu             $apt_qemu              qemu-kvm           qemu-base              qemu
 libvirt qemu-img         qemu-utils             qemu-img           qemu-img               qemu-tools
 libvirt dnsmasq          dnsmasq-base           dnsmasq            dnsmasq                dnsmasq
 libvirt vagrant-libvirt  vagrant-libvirt        vagrant-libvirt    -                      -
 box     debootstrap      debootstrap            debootstrap        debootstrap            debootstrap
 box     debian-keys      debian-archive-keyring debian-keyring     debian-archive-keyring -
 box     sudo             sudo                   sudo               sudo                   sudo
-'
+"
 
 has() {
     command -v "$1" >/dev/null 2>&1
