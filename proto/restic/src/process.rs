@@ -225,3 +225,32 @@ fn tail(mut stream: impl Read, is_refused: &AtomicBool) -> String {
     }
     last_words(&kept)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Checks whether restic is stopped after it has failed to remove these snapshots, and said `more`.
+    fn is_stopped(snapshots: &[&str], more: &str) -> bool {
+        let complaints = snapshots.iter().map(|id| {
+            format!("Remove(<snapshot/{id}>) returned error, retrying after 552ms: 503\n")
+        });
+        let errors: String = complaints.chain([more.to_owned()]).collect();
+        let is_refused = AtomicBool::new(false);
+        tail(errors.as_bytes(), &is_refused);
+        is_refused.into_inner()
+    }
+
+    #[test]
+    fn a_passing_error_does_not_stop_the_removal_of_snapshots() {
+        assert!(!is_stopped(&["aa"], ""));
+        assert!(!is_stopped(&["aa", "bb", "cc"], ""), "they are removed in parallel");
+        let success = "Remove(<snapshot/aa>) operation successful after 2 retries\n";
+        assert!(!is_stopped(&["aa", "aa"], success));
+    }
+
+    #[test]
+    fn a_target_that_keeps_refusing_to_remove_a_snapshot_is_not_waited_for() {
+        assert!(is_stopped(&["aa", "bb", "aa", "aa"], ""));
+    }
+}
