@@ -2,9 +2,10 @@
 
 use crate::error::{classify, last_words};
 use crate::stall::{STALL_TIMEOUT, Stall, bytes_read};
-use crate::{Repository, ResticError};
+use crate::{Repository, ResticError, lines};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io::{self, Read, Write};
 use std::path::PathBuf;
@@ -21,8 +22,10 @@ const STALL_INTERVAL: Duration = Duration::from_secs(10);
 const INTERRUPT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Bytes that are kept from the end of its standard error.
 const TAIL_BYTES: usize = 16 << 10;
-/// How it begins to report that the target does not delete a snapshot.
-const REFUSED_DELETION: &[u8] = b"Remove(<snapshot/";
+/// Failed attempts to delete one snapshot that count as a refusal. Before 0.17, restic retries a denial
+/// like a passing error, and each backend has its own words for one. Later versions give up by
+/// themselves at the denials that they know.
+const DELETION_ATTEMPTS: u32 = 3;
 
 /// How a call has ended.
 enum Ending {
@@ -215,15 +218,29 @@ fn interrupt(child: &mut Child) -> io::Result<()> {
 
 /// Reads standard error to its end, and returns its last lines as one.
 fn tail(mut stream: impl Read, is_refused: &AtomicBool) -> String {
-    let (mut kept, mut buffer) = (Vec::new(), [0; 4096]);
-    while let Ok(count @ 1..) = stream.read(&mut buffer) {
-        kept.extend(&buffer[..count]);
+    let mut kept: Vec<u8> = Vec::new();
+    let mut failures: BTreeMap<String, u32> = BTreeMap::new();
+    // After an error, what was read so far is all there is to show.
+    let _ = lines(&mut stream, |line| {
+        kept.extend_from_slice(line);
+        kept.push(b'\n');
         kept.drain(..kept.len().saturating_sub(TAIL_BYTES));
-        if kept.windows(REFUSED_DELETION.len()).any(|text| text == REFUSED_DELETION) {
-            is_refused.store(true, Ordering::Relaxed);
+        if let Some(snapshot) = retried_deletion(&String::from_utf8_lossy(line)) {
+            let count = failures.entry(snapshot.to_owned()).or_default();
+            *count += 1;
+            if *count >= DELETION_ATTEMPTS {
+                is_refused.store(true, Ordering::Relaxed);
+            }
         }
-    }
+    });
     last_words(&kept)
+}
+
+/// Returns the snapshot of which a line says that restic will try again to delete it.
+fn retried_deletion(line: &str) -> Option<&str> {
+    let (_, rest) = line.split_once("Remove(<snapshot/")?;
+    let (snapshot, _) = rest.split_once(">) returned error, retrying")?;
+    Some(snapshot)
 }
 
 #[cfg(test)]
