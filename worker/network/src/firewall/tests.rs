@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::host_network::{HostNetwork, OnLink};
+use nix::sched::{CloneFlags, unshare};
 use std::net::Ipv4Addr;
 use std::process::Command;
 use weft_kernel::netlink::Family;
@@ -137,6 +138,27 @@ fn rules_of_nftables_are_followed_through_their_chains_sets_and_maps() {
     check_forward_rules(&firewall);
     let by_ipv6 = |port| fate(&firewall, Family::V6, Flow::Local(Protocol::Tcp, port));
     assert_eq!([443, 22, 2378].map(by_ipv6), ["open", "closed", "closed"]);
+}
+
+/// Before 1.1.0, `nft --json` prints freed memory for a table with one flag, as these two have.
+#[test]
+fn the_owned_table_and_dormant_ones_are_not_read() {
+    const RULES: &str = "add table inet off { flags dormant; }; \
+        add chain inet off input { type filter hook input priority 0; policy drop; }; \
+        add table inet main";
+    let read = std::thread::spawn(|| {
+        unshare(CloneFlags::CLONE_NEWNET).unwrap();
+        assert!(Command::new("nft").arg(RULES).status().unwrap().success());
+        let mut batch = nft::Batch::new();
+        batch.push(nft::Step::AddOwnedTable(nft::Table::new(nft::Family::Inet, "weft_nat_1")));
+        let mut owner = nft::Nft::open().unwrap();
+        owner.commit(&batch).unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        runtime.block_on(Firewall::read()).unwrap()
+    });
+    let firewall = read.join().unwrap();
+    let in_nftables = firewall.tables.iter().filter(|table| table.tool == Tool::Nft);
+    assert_eq!(Vec::from_iter(in_nftables.map(|table| table.id.name.as_str())), ["main"]);
 }
 
 const NAMING_RULES: &str = "\
