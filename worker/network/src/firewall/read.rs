@@ -14,7 +14,7 @@ impl Firewall {
     /// # Errors
     /// Fails if there is a table that no installed program can list.
     pub async fn read() -> Result<Firewall, FirewallError> {
-        let mut in_nftables = ask_kernel(Nft::tables).await?;
+        let mut in_nftables = ask_kernel(Nft::active_tables).await?;
         in_nftables.retain(|table| {
             !is_own(&table.name) && matches!(table.family, Family::Inet | Family::Ip | Family::Ip6)
         });
