@@ -113,6 +113,11 @@ impl FakeRuntime {
         self.state.lock().logs.entry(task).or_default().push(line);
     }
 
+    /// Returns the `/etc/resolv.conf` of a task.
+    pub fn resolv_conf(&self, task: TaskId) -> Option<String> {
+        self.state.lock().tasks.get(&task).map(|(launch, _)| launch.resolv_conf.clone())
+    }
+
     /// Returns and clears the recorded calls, in order.
     pub fn take_calls(&self) -> Vec<Call> {
         std::mem::take(&mut self.state.lock().calls)

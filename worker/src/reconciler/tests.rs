@@ -1,4 +1,5 @@
 mod holds;
+mod resolvers;
 
 use super::*;
 use crate::fixture::{desired, node_facts, task, task_id};
@@ -104,6 +105,7 @@ impl Runtime for SlowStops {
 
 struct World<R = FakeRuntime> {
     desired: watch::Sender<Arc<Desired>>,
+    resolvers: watch::Sender<ResolvConf>,
     runtime: Arc<R>,
     network: FakeNetwork,
     reports: mpsc::Receiver<TaskReport>,
@@ -127,6 +129,7 @@ impl<R: Runtime + 'static> World<R> {
 
     fn start_after(machine_stop: MachineStop, runtime: Arc<R>) -> Self {
         let (desired, desired_rx) = watch::channel(Arc::default());
+        let resolvers = watch::Sender::new(ResolvConf::default());
         let (reports_tx, reports) = mpsc::channel(64);
         let (applied_tx, applied) = watch::channel(0);
         let (errors_tx, errors) = watch::channel(Vec::new());
@@ -139,7 +142,7 @@ impl<R: Runtime + 'static> World<R> {
             sessions: Default::default(),
             desired: desired_rx,
             node: node_facts(),
-            resolv_conf: watch::channel(ResolvConf::default()).1,
+            resolv_conf: resolvers.subscribe(),
             runtime: runtime.clone(),
             data_guard: None,
             logs: None,
@@ -155,7 +158,18 @@ impl<R: Runtime + 'static> World<R> {
             listen_timeout: Duration::from_millis(500),
         });
         let running = tokio::spawn(reconciler.run(stop.clone()));
-        World { desired, runtime, network, reports, applied, errors, machine_stop, stop, running }
+        World {
+            desired,
+            resolvers,
+            runtime,
+            network,
+            reports,
+            applied,
+            errors,
+            machine_stop,
+            stop,
+            running,
+        }
     }
 
     fn want(&self, revision: u64, tasks: impl IntoIterator<Item = Task>) {

@@ -324,6 +324,31 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_container_follows_the_nodes_resolvers_until_it_writes_its_own() {
+        let mut engine = FakeEngine::new();
+        engine.respond(CREATE, 201, json!({ "Id": "c1", "Warnings": [] }));
+        engine.start();
+        let (runtime, task) = (engine.runtime(), task_id(1));
+        let path = engine.files().join(task.to_string()).join("resolv.conf");
+        let with = |text: &str| crate::TaskLaunch { resolv_conf: text.to_owned(), ..launch(task) };
+        runtime.prepare(with("search first.test\n")).await.unwrap();
+        // A mount shows the file that was there at the start.
+        let mounted = engine.files().join("mounted");
+        std::fs::hard_link(&path, &mounted).unwrap();
+        let read = || std::fs::read_to_string(&mounted).unwrap();
+
+        runtime.prepare(with("search b.test\n")).await.unwrap();
+        assert_eq!(read(), "search b.test\n");
+        runtime.update_resolv_conf(task, "search third.test\n").await.unwrap();
+        assert_eq!(read(), "search third.test\n");
+
+        let own = "search third.test\nnameserver 10.8.0.1\n";
+        std::fs::write(&mounted, own).unwrap();
+        runtime.update_resolv_conf(task, "search d.test\n").await.unwrap();
+        assert_eq!(read(), own);
+    }
+
+    #[tokio::test]
     async fn a_replacement_whose_command_is_not_in_its_image_is_not_prepared() {
         let mut engine = FakeEngine::new();
         engine.respond(CREATE, 201, json!({ "Id": "c1", "Warnings": [] }));

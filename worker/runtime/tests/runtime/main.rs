@@ -14,5 +14,6 @@ mod lifecycle;
 mod limits;
 mod logs;
 mod mounts;
+mod resolv_conf;
 mod servers;
 mod support;
