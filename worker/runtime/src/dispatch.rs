@@ -92,6 +92,10 @@ impl Runtime for Runtimes {
         self.of(task).check(task, command, timeout).await
     }
 
+    async fn update_resolv_conf(&self, task: TaskId, text: &str) -> Result<(), RuntimeError> {
+        self.of(task).update_resolv_conf(task, text).await
+    }
+
     fn access(&self, task: TaskId) -> Option<&dyn TaskAccess> {
         self.of(task).access(task)
     }

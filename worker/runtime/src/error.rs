@@ -107,6 +107,15 @@ pub enum RuntimeError {
         /// The reason, which is all that users need.
         why: crate::engine::EngineError,
     },
+    /// The resolv.conf of a running task cannot be rewritten.
+    #[error("/etc/resolv.conf of task {task} cannot be updated")]
+    ResolvConf {
+        /// The task.
+        task: TaskId,
+        /// The underlying I/O error.
+        #[source]
+        source: io::Error,
+    },
     /// The logs of a task cannot be read.
     #[error("the output of task {task} cannot be read")]
     Logs {

@@ -155,6 +155,13 @@ impl Runtime for FakeRuntime {
         if conflict { Err(RuntimeError::Conflict(task)) } else { Ok(()) }
     }
 
+    async fn update_resolv_conf(&self, task: TaskId, text: &str) -> Result<(), RuntimeError> {
+        let mut state = self.state.lock();
+        let (launch, _) = state.tasks.get_mut(&task).ok_or(RuntimeError::UnknownTask(task))?;
+        text.clone_into(&mut launch.resolv_conf);
+        Ok(())
+    }
+
     async fn start(&self, task: TaskId) -> Result<TaskObservation, RuntimeError> {
         self.state.lock().calls.push(Call::Start(task));
         let seen = self.observation(task)?;

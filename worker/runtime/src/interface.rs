@@ -42,8 +42,8 @@ pub enum VolumeStorage {
 #[async_trait]
 pub trait Runtime: fmt::Debug + Send + Sync {
     /// Prepares a task: everything that can be done before its command is executed. Repeating it
-    /// with the same configuration is fine, and before the start also with another `/etc/hosts`. Any other
-    /// configuration for the same ID is rejected.
+    /// with the same configuration is fine, and before the start also with another `/etc/hosts` or
+    /// `/etc/resolv.conf`. Any other configuration for the same ID is rejected.
     async fn prepare(&self, launch: TaskLaunch) -> Result<(), RuntimeError>;
 
     /// Starts a prepared task, and returns when its command was executed. If it could not be, the
@@ -72,6 +72,11 @@ pub trait Runtime: fmt::Debug + Send + Sync {
         command: &[String],
         timeout: Duration,
     ) -> Result<(), String>;
+
+    /// Gives a running task another `/etc/resolv.conf`, unless it has changed or mounted that itself.
+    async fn update_resolv_conf(&self, _task: TaskId, _text: &str) -> Result<(), RuntimeError> {
+        Ok(())
+    }
 
     /// Returns the interface for exec, file copies and port forwarding; `None` if the task's
     /// runtime has none.

@@ -154,10 +154,12 @@ impl TaskLaunch {
         Ok(self)
     }
 
-    /// Checks whether two stored configurations are the same but for `/etc/hosts`. That has the task's own
-    /// addresses, which change if it takes over those of the task that it replaces.
-    pub(crate) fn is_same_but_for_hosts(&self, other: &Self) -> bool {
-        *self == Self { hosts: self.hosts.clone(), ..other.clone() }
+    /// Checks whether two stored configurations are the same but for `/etc/hosts` and
+    /// `/etc/resolv.conf`. The first changes if the task takes over the addresses of the one that it
+    /// replaces, and the second with the node's.
+    pub(crate) fn is_same_but_for_etc_files(&self, other: &Self) -> bool {
+        let (hosts, resolv_conf) = (self.hosts.clone(), self.resolv_conf.clone());
+        *self == Self { hosts, resolv_conf, ..other.clone() }
     }
 
     /// Validates everything that does not depend on the machine.

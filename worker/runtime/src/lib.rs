@@ -44,6 +44,7 @@ mod observation;
 pub mod pidfd;
 mod port_forward;
 mod process;
+mod resolv_conf;
 mod session_helper;
 pub mod shim;
 pub mod socket_remount;

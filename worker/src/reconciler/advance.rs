@@ -1,10 +1,11 @@
 //! Carries out the steps that the state machine chooses for one task, and reports them.
 
 use super::Reconciler;
+use super::name_resolution::add_name_resolution;
 use crate::observed::TaskReport;
 use crate::task::{
-    Job, Sharing, TaskHealth, TaskStep, TaskView, add_hosts, held_status, launch, missing_file,
-    next_step, rejected, set_dns_options, slow_start_message,
+    Job, Sharing, TaskHealth, TaskStep, TaskView, held_status, launch, missing_file, next_step,
+    rejected, slow_start_message,
 };
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -18,10 +19,8 @@ use weft_proto::reason::TaskReason;
 use weft_proto::spec::FileRef;
 use weft_proto::task_state::TaskState;
 use weft_proto::time::Clock;
-use weft_runtime::{Hold, Runtime, TaskLaunch, TaskObservation};
+use weft_runtime::{Hold, Runtime, TaskObservation};
 use weft_worker_network::dataplane::Network;
-use weft_worker_network::dns::ResolvConf;
-use weft_worker_network::task_files;
 
 impl<N: Network> Reconciler<N> {
     /// Takes steps of one task until it has to wait, and returns the status reports.
@@ -184,16 +183,6 @@ fn is_abandoned(runtime: &dyn Runtime, task: &Task) -> bool {
 
 fn has_passed(since: Option<Instant>, timeout: Duration) -> bool {
     since.is_some_and(|since| since.elapsed() >= timeout)
-}
-
-/// Adds the hosts file and the resolv.conf of the `task` that has the network namespace.
-fn add_name_resolution(launch: &mut TaskLaunch, task: &Task, desired: &Desired, node: &ResolvConf) {
-    if let Some(files) = task_files(desired, task.id, &launch.hostname, node) {
-        (launch.hosts, launch.resolv_conf) = (files.hosts, files.resolv_conf);
-    }
-    let this = task.node.and_then(|id| desired.peers.get(&id));
-    add_hosts(&mut launch.hosts, task, this.and_then(|this| this.slices().next()));
-    set_dns_options(&mut launch.resolv_conf, task);
 }
 
 /// Reports the progress of an image pull, or what else the start waits for, since it may take

@@ -11,6 +11,7 @@ mod held_addresses;
 mod lasting_errors;
 mod local_restart;
 mod machine_stop;
+mod name_resolution;
 mod problems;
 mod round_counts;
 mod shared_network;
@@ -26,6 +27,7 @@ use futures::FutureExt;
 use held_addresses::HeldAddresses;
 use lasting_errors::{LastingErrors, Subject};
 use local_restart::{Contact, LocalRestarts};
+use name_resolution::ResolvConfUpdates;
 use problems::Problems;
 use shared_network::Neighbors;
 use std::collections::{BTreeMap, BTreeSet};
@@ -67,6 +69,7 @@ pub struct Reconciler<N> {
     announced: OwnTasks,
     problems: Problems,
     errors: LastingErrors,
+    resolv_conf_updates: ResolvConfUpdates,
     /// The last reported progress of tasks that are being prepared.
     progress: BTreeMap<TaskId, String>,
     /// The networks as they were configured last; `None` when they may have to change.
@@ -101,6 +104,7 @@ impl<N: Network> Reconciler<N> {
             announced: OwnTasks::default(),
             problems: Problems::default(),
             errors: LastingErrors::default(),
+            resolv_conf_updates: ResolvConfUpdates::default(),
             progress: BTreeMap::new(),
             settled: None,
             is_confirmed: false,
@@ -135,6 +139,7 @@ impl<N: Network> Reconciler<N> {
                 changed = hints.changed() => if changed.is_err() { break },
                 () = self.config.machine_stop.requested(), if !machine_stops => {}
                 Ok(()) = self.config.confirmed.changed() => {}
+                Ok(()) = self.config.resolv_conf.changed() => {}
                 () = self.controller.finished() => {}
                 () = self.health_checker.changed() => {}
                 () = self.port_readiness.changed() => {}
@@ -176,6 +181,9 @@ impl<N: Network> Reconciler<N> {
             let policy = self.tasks.get(task).map_or(DEFAULT_STOP, |record| record.stop);
             self.controller.begin(*task, Job::Remove(policy));
         }
+
+        let resolvers = self.config.resolv_conf.borrow().clone();
+        self.resolv_conf_updates.apply(resolvers, desired, &seen, &*self.config.runtime).await;
 
         self.report_errors(&round, &seen);
         if !round.is_behind && !self.errors.may_pass() {

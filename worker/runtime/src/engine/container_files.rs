@@ -11,7 +11,7 @@
 //! variables are the exception: a program can get them in no other way.
 
 use crate::engine::file_trees::TreeDirs;
-use crate::{TaskFile, TaskLaunch, variables_file};
+use crate::{TaskFile, TaskLaunch, resolv_conf, variables_file};
 use nix::mount::MsFlags;
 use nix::sys::statfs::{TMPFS_MAGIC, statfs};
 use rustix::fs::{XattrFlags, setxattr};
@@ -162,11 +162,22 @@ impl TaskFiles {
         Ok(mounts)
     }
 
-    /// Rewrites the hosts file of a container that has not started.
-    pub(super) fn replace_hosts(&self, launch: &TaskLaunch) -> io::Result<()> {
-        let dir = self.dir(launch.id);
-        fs::write(dir.join(HOSTS), &launch.hosts)?;
-        fs::write(dir.join(LAUNCH), serde_json::to_vec(&launch.without_files())?)
+    /// Rewrites the hosts file and the resolv.conf of a container, where they differ from the `last`.
+    pub(super) fn replace_etc_files(&self, last: &TaskLaunch, next: &TaskLaunch) -> io::Result<()> {
+        let dir = self.dir(next.id);
+        if next.hosts != last.hosts {
+            fs::write(dir.join(HOSTS), &next.hosts)?;
+        }
+        match File::options().read(true).write(true).open(dir.join(RESOLV_CONF)) {
+            Ok(file) => resolv_conf::replace(&file, &last.resolv_conf, &next.resolv_conf)?,
+            // It has a mount there, or the file of its network's owner.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            Err(error) => return Err(error),
+        }
+        // The container may be running, so a daemon that is killed now must leave a whole record.
+        let fresh = dir.join(format!("{LAUNCH}.new"));
+        fs::write(&fresh, serde_json::to_vec(&next.without_files())?)?;
+        fs::rename(fresh, dir.join(LAUNCH))
     }
 
     /// Lets the container of a task start.

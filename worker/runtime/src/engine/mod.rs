@@ -373,11 +373,9 @@ impl Runtime for EngineRuntime {
                 (launch.without_files(), entry.observation == TaskObservation::Prepared);
             return match entry.launch {
                 Some(known) if *known == next => Ok(()),
-                Some(known) if is_prepared && known.is_same_but_for_hosts(&next) => {
-                    shared.files.replace_hosts(&next).map_err(|source| RuntimeError::Prepare {
-                        task,
-                        path: shared.files.dir(task),
-                        source,
+                Some(known) if is_prepared && known.is_same_but_for_etc_files(&next) => {
+                    shared.files.replace_etc_files(&known, &next).map_err(|source| {
+                        RuntimeError::Prepare { task, path: shared.files.dir(task), source }
                     })?;
                     shared.tasks.with_entry(task, |entry| entry.launch = Some(Arc::new(next)))
                 }
@@ -389,6 +387,16 @@ impl Runtime for EngineRuntime {
         let entry = shared.create(&engine, &launch, container).await?;
         shared.tasks.insert(task, entry);
         Ok(())
+    }
+
+    async fn update_resolv_conf(&self, task: TaskId, text: &str) -> Result<(), RuntimeError> {
+        let Shared { tasks, files, .. } = &*self.shared;
+        let last = tasks.with_entry(task, |entry| entry.launch.clone())?;
+        let Some(last) = last.filter(|last| last.resolv_conf != text) else { return Ok(()) };
+        let next = TaskLaunch { resolv_conf: text.to_owned(), ..TaskLaunch::clone(&last) };
+        let replaced = files.replace_etc_files(&last, &next);
+        replaced.map_err(|source| RuntimeError::ResolvConf { task, source })?;
+        tasks.with_entry(task, |entry| entry.launch = Some(Arc::new(next)))
     }
 
     async fn start(&self, task: TaskId) -> Result<TaskObservation, RuntimeError> {

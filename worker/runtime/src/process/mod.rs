@@ -6,6 +6,7 @@ pub(crate) mod attached;
 mod health_check;
 mod idle;
 mod ports;
+mod resolv_conf;
 mod start_limiter;
 mod stop;
 mod supervise;
@@ -190,6 +191,14 @@ impl Runtime for ProcessRuntime {
         self.shared.check(task, command, timeout).await
     }
 
+    async fn update_resolv_conf(&self, task: TaskId, text: &str) -> Result<(), RuntimeError> {
+        if self.shared.tasks.launch(task).is_none_or(|last| last.resolv_conf == text) {
+            return Ok(());
+        }
+        let (shared, text) = (Arc::clone(&self.shared), text.to_owned());
+        blocking(move || shared.update_resolv_conf(task, text)).await
+    }
+
     fn listeners(&self, task: TaskId) -> Vec<SocketAddr> {
         match self.shared.tasks.observe().get(&task) {
             Some(TaskObservation::Running { pid, .. }) => own_listeners(*pid),
@@ -247,7 +256,7 @@ impl Shared {
             let next = TaskLaunch { engine_dirs, ..launch.without_files() };
             if *known != next {
                 let has_started = self.tasks.observation(task)? != TaskObservation::Prepared;
-                if has_started || !known.is_same_but_for_hosts(&next) {
+                if has_started || !known.is_same_but_for_etc_files(&next) {
                     return Err(RuntimeError::Conflict(task));
                 }
                 let (dir, cgroups) = (self.task_dir(task), self.cgroups.clone());
