@@ -175,3 +175,16 @@ fn a_leader_whose_ports_are_closed_leaves_the_name() -> anyhow::Result<()> {
     assert_eq!(cluster.leader()?.name(), leader.name());
     site.down()
 }
+
+#[test]
+fn the_only_manager_leaves_the_name_if_its_ports_are_closed() -> anyhow::Result<()> {
+    let site = Site::start("dnsonly", 1, 1)?;
+    let (manager, worker) = (site.cluster.first_manager(), &site.cluster.workers[0]);
+    weft(manager, ADD)?;
+    site.wait_for_records(&[manager, worker])?;
+    block(manager, "80, 443")?;
+    site.wait_for_records(&[worker])?;
+    let listed = weft(manager, "dns ls")?;
+    ensure!(listed.contains("firewall"), "{listed}");
+    site.down()
+}
