@@ -1,5 +1,6 @@
 //! Connects to the public addresses of nodes, to find a closed firewall.
 
+use crate::agents::trace::ClusterTraces;
 use futures::StreamExt;
 use futures::future::{join_all, ready};
 use futures::stream::FuturesUnordered;
@@ -15,6 +16,7 @@ use weft_core::store::State;
 use weft_proto::NodeId;
 use weft_proto::object::Omission::{PortClosed, Returning, Spare};
 use weft_proto::time::Timestamp;
+use weft_proto::wire::NodeStatsRequest;
 
 /// Time of one attempt. The kernel responds, so load on the machine does not matter.
 const ATTEMPT: Duration = Duration::from_secs(1);
@@ -24,14 +26,56 @@ const ATTEMPTS: usize = 3;
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(4);
 /// Maximum number of nodes to probe: the listed ones, and the next in line.
 const MAX_PROBED: usize = 32;
+/// Maximum number of nodes that are asked to probe the leader.
+const MAX_ASKED: usize = 3;
 
 /// Returns the nodes whose HTTP and HTTPS ports the manager `me` cannot reach. It skips itself, since
 /// many clouds do not let a machine reach its own public address.
 pub(crate) async fn closed_nodes(state: &State, me: NodeId, now: Timestamp) -> BTreeSet<NodeId> {
-    closed_among(targets(state, me, now), &last_closed(state)).await
+    let mut others = targets(state, now);
+    others.retain(|(node, _)| *node != me);
+    closed_among(others, &last_closed(state)).await
 }
 
-fn targets(state: &State, me: NodeId, now: Timestamp) -> Vec<(NodeId, Vec<SocketAddr>)> {
+/// Asks a few listed nodes whether the ports of `me` are closed, and returns the verdicts that count.
+pub(crate) async fn verdicts_of_nodes(
+    nodes: &ClusterTraces,
+    state: &State,
+    me: NodeId,
+    now: Timestamp,
+) -> Vec<bool> {
+    let (all, closed) = (targets(state, now), last_closed(state));
+    let Some((_, own)) = all.iter().find(|(node, _)| *node == me) else { return Vec::new() };
+    let mut verdicts = Vec::new();
+    for (node, sockets) in &all {
+        if *node != me && !closed.contains(node) && verdicts.len() < MAX_ASKED {
+            verdicts.push(verdict_of(nodes, *node, sockets, own));
+        }
+    }
+    join_all(verdicts).await.into_iter().flatten().collect()
+}
+
+/// Checks whether a node, which has these `sockets`, finds this manager's `own` ones closed.
+async fn verdict_of(
+    nodes: &ClusterTraces,
+    node: NodeId,
+    sockets: &[SocketAddr],
+    own: &[SocketAddr],
+) -> Option<bool> {
+    let connect_to = own.iter().map(ToString::to_string).collect();
+    let request = NodeStatsRequest { connect_to, ..NodeStatsRequest::default() };
+    for _ in 0..ATTEMPTS {
+        let end = Instant::now() + ATTEMPT;
+        if nodes.stats(node, request.clone()).await?.connected? {
+            return Some(false);
+        }
+        sleep_until(end).await;
+    }
+    // Behind one NAT, nodes often cannot reach each other's public addresses in either direction.
+    is_any_open(sockets).await.then_some(true)
+}
+
+fn targets(state: &State, now: Timestamp) -> Vec<(NodeId, Vec<SocketAddr>)> {
     let Some(cluster) = state.cluster() else { return Vec::new() };
     let ports = [cluster.settings.http.port, cluster.settings.http.tls_port];
     let is_served = state.routed_services().next().is_some()
@@ -39,8 +83,9 @@ fn targets(state: &State, me: NodeId, now: Timestamp) -> Vec<(NodeId, Vec<Socket
     Choice::current(state, now)
         .nodes
         .iter()
-        .filter(|it| is_served && it.node.id != me)
-        .filter(|it| matches!(it.omission, None | Some(PortClosed | Returning | Spare)))
+        .filter(|it| {
+            is_served && matches!(it.omission, None | Some(PortClosed | Returning | Spare))
+        })
         .take(MAX_PROBED)
         .map(|it| {
             let sockets = it.addresses.iter().flat_map(|ip| ports.map(|port| (*ip, port).into()));

@@ -48,7 +48,7 @@ impl LeaderTerm {
             if probe_at <= Instant::now() {
                 let others = probe::closed_nodes(&view, me, self.loops.clock.timestamp());
                 let is_closed;
-                (closed, is_closed) = join(others, self.is_closed_for_followers()).await;
+                (closed, is_closed) = join(others, self.is_closed_for_others(&view)).await;
                 closed.extend(is_closed.then_some(me));
                 probe_at = Instant::now() + PROBE_PERIOD;
             }
@@ -76,8 +76,9 @@ impl LeaderTerm {
         }
     }
 
-    /// Checks whether all followers that answer find this node's public ports closed.
-    async fn is_closed_for_followers(&self) -> bool {
+    /// Checks whether all followers that answer find this node's public ports closed. Without any, other
+    /// nodes are asked.
+    async fn is_closed_for_others(&self, state: &State) -> bool {
         let status = self.loops.raft.status().borrow().clone();
         let (me, answering) = (status.me.node_id, answering(&status, Instant::now()));
         let followers = status
@@ -90,7 +91,11 @@ impl LeaderTerm {
             let closed = timeout(probe::TIMEOUT, asked).await.ok()?.ok()?.into_inner().closed;
             Some(closed.iter().any(|node| node == me.as_str()))
         });
-        let verdicts: Vec<bool> = join_all(verdicts).await.into_iter().flatten().collect();
+        let mut verdicts: Vec<bool> = join_all(verdicts).await.into_iter().flatten().collect();
+        if verdicts.is_empty() {
+            let now = self.loops.clock.timestamp();
+            verdicts = probe::verdicts_of_nodes(&self.loops.nodes, state, me, now).await;
+        }
         !verdicts.is_empty() && !verdicts.contains(&false)
     }
 }

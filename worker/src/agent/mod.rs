@@ -14,6 +14,7 @@ mod disk_report;
 #[cfg(test)]
 pub(crate) mod fake_manager;
 mod findings;
+mod leader_probe;
 mod log_query;
 mod logs;
 mod manager_selection;

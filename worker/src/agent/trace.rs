@@ -1,7 +1,7 @@
 //! Runs the connectivity traces that a manager asks for (`weft explain`), and answers its
 //! requests for the use of resources (`weft stats`).
 
-use crate::agent::{Agent, Diagnostics};
+use crate::agent::{Agent, Diagnostics, leader_probe};
 use crate::stats::Sampler;
 use async_trait::async_trait;
 use std::fmt;
@@ -103,7 +103,11 @@ impl RunningTraces {
         let desired = Arc::clone(&agent.desired.borrow());
         let (sampler, up) = (Arc::clone(&self.sampler), self.up.clone());
         self.measuring.spawn(async move {
-            let stats = Some(sampler.report(request, &desired).await);
+            let stats = Some(if request.connect_to.is_empty() {
+                sampler.report(request, &desired).await
+            } else {
+                leader_probe::report(&request.connect_to).await
+            });
             let trace = Some(wire::Trace { stats, ..wire::Trace::default() });
             let kind = Some(Kind::Trace(wire::TraceReport { id, trace }));
             // The session is over if this fails.
