@@ -113,6 +113,11 @@ impl FakeRuntime {
         self.state.lock().logs.entry(task).or_default().push(line);
     }
 
+    /// Returns the `/etc/resolv.conf` of a task.
+    pub fn resolv_conf(&self, task: TaskId) -> Option<String> {
+        self.state.lock().tasks.get(&task).map(|(launch, _)| launch.resolv_conf.clone())
+    }
+
     /// Returns and clears the recorded calls, in order.
     pub fn take_calls(&self) -> Vec<Call> {
         std::mem::take(&mut self.state.lock().calls)
@@ -148,6 +153,13 @@ impl Runtime for FakeRuntime {
         let conflict = self.state.lock().tasks.entry(task).or_insert(fresh).0 != launch;
         self.announce();
         if conflict { Err(RuntimeError::Conflict(task)) } else { Ok(()) }
+    }
+
+    async fn update_resolv_conf(&self, task: TaskId, text: &str) -> Result<(), RuntimeError> {
+        let mut state = self.state.lock();
+        let (launch, _) = state.tasks.get_mut(&task).ok_or(RuntimeError::UnknownTask(task))?;
+        text.clone_into(&mut launch.resolv_conf);
+        Ok(())
     }
 
     async fn start(&self, task: TaskId) -> Result<TaskObservation, RuntimeError> {
