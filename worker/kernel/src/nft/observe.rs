@@ -8,9 +8,21 @@ use super::handle::Nft;
 use super::object::{Element, Family, Set, Table};
 use super::wire::Attributes;
 
+/// `NFT_TABLE_F_DORMANT`
+const TABLE_DORMANT: u32 = 0x1;
+
 impl Nft {
     /// Lists all tables of the namespace, of the families we know.
     pub fn tables(&mut self) -> Result<Vec<Table>, NftError> {
+        self.tables_without(0)
+    }
+
+    /// The same without the dormant ones, whose chains see no packets.
+    pub fn active_tables(&mut self) -> Result<Vec<Table>, NftError> {
+        self.tables_without(TABLE_DORMANT)
+    }
+
+    fn tables_without(&mut self, unwanted_flags: u32) -> Result<Vec<Table>, NftError> {
         self.list(
             "tables",
             GET_TABLE,
@@ -20,8 +32,10 @@ impl Nft {
                 let Some((family, attributes)) = message.object() else {
                     return;
                 };
-                if let (Some(family), Some(name)) =
-                    (Family::from_number(family), attributes.text(1))
+                let flags = attributes.get(2).and_then(<[u8]>::first_chunk::<4>);
+                let flags = flags.map_or(0, |bytes| u32::from_be_bytes(*bytes));
+                if let (Some(family), Some(name), 0) =
+                    (Family::from_number(family), attributes.text(1), flags & unwanted_flags)
                 {
                     found.push(Table { family, name });
                 }
