@@ -115,6 +115,7 @@ impl Node {
                 metrics: Default::default(),
                 nano_cpus: 0,
                 data_dirs: Vec::new(),
+                volume_sizes: tokio::sync::watch::channel(Default::default()).1,
                 dir: Default::default(),
                 clock: Arc::new(FrozenClock),
             })),

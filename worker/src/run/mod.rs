@@ -84,7 +84,12 @@ pub async fn run(
     let agent = config.credentials.as_ref().map(|live| {
         let jobs = volume_jobs(&config, live, &data, &runtime, desired.clone());
         components.spawn("volume jobs", jobs.run(volumes.requests.subscribe(), end.clone()));
-        let diagnostics = monitoring::diagnostics(&config, &runtime, &logs, router, router_dir);
+        let (measured, sizes) = watch::channel(Default::default());
+        let meter =
+            Arc::clone(&data).measure_sizes(Arc::clone(&config.clock), measured, end.clone());
+        components.spawn("volume sizes", meter);
+        let diagnostics =
+            monitoring::diagnostics(&config, &runtime, &logs, router, router_dir, sizes);
         let sampler = Arc::clone(&diagnostics.sampler);
         components.spawn("sampler", sampler.run(desired.clone(), end.clone()));
         let findings = findings::gather(&mut components, &config, assembly.errors.subscribe());

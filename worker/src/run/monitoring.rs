@@ -16,7 +16,7 @@ use weft_desired::Desired;
 use weft_pki::LocalKey;
 use weft_proto::metrics::Registration;
 use weft_proto::object::VipBackend;
-use weft_proto::wire::RouterReport;
+use weft_proto::wire::{NodeVolumeSizes, RouterReport};
 use weft_runtime::Runtime;
 use weft_runtime::log::store::{LogStore, RecordKey};
 
@@ -123,6 +123,7 @@ pub(super) fn diagnostics(
     logs: &Arc<LogStore>,
     router: watch::Receiver<RouterReport>,
     router_dir: Option<PathBuf>,
+    volume_sizes: watch::Receiver<NodeVolumeSizes>,
 ) -> Diagnostics {
     let tracer = KernelTracer {
         run_dir: config.run_dir.clone(),
@@ -133,6 +134,7 @@ pub(super) fn diagnostics(
     let sampler = Sampler::new(SamplerConfig {
         router,
         router_dir,
+        volume_sizes,
         runtime: Arc::clone(runtime),
         metrics: config.metrics.clone(),
         nano_cpus: config.description.resources.nano_cpus,

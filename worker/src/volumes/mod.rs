@@ -16,6 +16,7 @@ mod removed_copies;
 mod replaced_files;
 mod reserve;
 mod single_writer;
+mod sizes;
 mod spare_dirs;
 mod start_guard;
 mod stored_files;
