@@ -43,6 +43,7 @@ mod task;
 mod user;
 mod volume;
 mod volume_job;
+mod volume_sizes;
 mod watch;
 
 #[cfg(test)]
