@@ -184,6 +184,21 @@ fn a_choice_is_reported_once_its_node_has_confirmed_it() {
 }
 
 #[test]
+fn volumes_are_listed_without_their_sizes_and_a_list_of_names_asks_for_none() {
+    let fake = Fake::start();
+    fake.cluster.set_response("ListVolumes", &listed("db", false, false));
+    assert_eq!(ok(&fake, &["volume", "ls", "-qa"]), "db\n");
+    assert_eq!(fake.cluster.calls("GetVolumeSizes"), 0);
+    let sizes = ["volume", "ls", "-a", "--format", "{{.Size}}"];
+    assert_eq!(ok(&fake, &sizes), "unknown\n", "a manager that lacks the request");
+    let (source, node_id) = ("db".to_owned(), "n".to_owned());
+    let copies = vec![wire::CopySize { source, node_id, bytes: Some(2048), ..Default::default() }];
+    let measured = wire::GetVolumeSizesResponse { copies, ..Default::default() };
+    fake.cluster.set_response("GetVolumeSizes", &measured);
+    assert_eq!(ok(&fake, &sizes), "2.0KiB\n");
+}
+
+#[test]
 fn the_volumes_of_other_programs_are_listed_on_request_and_never_dangling() {
     let fake = Fake::start();
     fake.cluster.set_response("ListVolumes", &listed("foreign", false, false));

@@ -102,7 +102,10 @@ impl NodeCondition {
                  --container-engine none"
             ),
             Self::DiskFull | Self::DiskNearlyFull => {
-                format!("free space on {host}; \"weft doctor\" there names the directories")
+                format!(
+                    "free space on {host}; \"weft volume ls --disks\" shows how much its volumes \
+                     take, and \"weft doctor\" there names the directories"
+                )
             }
             Self::AheadOfState => {
                 "restore a newer backup; or run \"weft cluster resume\", which stops \

@@ -22,4 +22,4 @@ pub(crate) use service::{
     service, service_in_use, services, services_and_routes, services_in_use, stopping_slots, tasks,
     tasks_and_nodes, tasks_on_live_nodes,
 };
-pub(crate) use volume::volumes;
+pub(crate) use volume::{add_sizes, volumes};

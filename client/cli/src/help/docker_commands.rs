@@ -64,7 +64,7 @@ pub(super) const COMMANDS: &[(&[&str], &str)] = &[
         "install plugins with Docker on each node; 'weft volume create --driver' uses one",
     ),
     (&["system", "info"], "use 'weft cluster info' or 'weft status'"),
-    (&["system df"], "use 'weft stats --nodes', 'weft volume ls' or 'weft image ls'"),
+    (&["system df"], "use 'weft volume ls --disks', 'weft volume ls' or 'weft image ls'"),
     (&["prune"], "nodes remove old containers by themselves; for images, use 'weft image prune'"),
     (&["volumes"], "use 'weft volume ls'"),
     (&["volume prune"], "find unused ones with 'weft volume ls', then use 'weft volume rm VOLUME'"),

@@ -206,6 +206,11 @@ fn template_values(except: Option<&'static str>) -> Values {
 }
 
 impl ListArgs {
+    /// Reports whether nothing but IDs is printed.
+    pub(crate) fn shows_only_ids(&self) -> bool {
+        self.quiet && !self.output.is_json()
+    }
+
     /// Prints the `rows` that match the filters in the chosen format; `table` renders the table.
     pub(crate) fn print<R: Row>(
         self,
@@ -217,7 +222,7 @@ impl ListArgs {
         if self.output.no_trunc {
             rows.iter_mut().for_each(Row::expand);
         }
-        if self.quiet && !self.output.is_json() {
+        if self.shows_only_ids() {
             let ids: Vec<&str> = rows.iter().map(Row::id).collect();
             return lines(&ids);
         }

@@ -1,6 +1,7 @@
 //! Formats volumes.
 
 use crate::render::protection::Protection;
+use crate::render::volume_size::Size;
 use crate::render::{table, time};
 use serde::Serialize;
 use weft_proto::convert::ConvertError;
@@ -39,6 +40,16 @@ impl VolumeRow {
     pub(crate) fn is_of_cluster(&self) -> bool {
         self.id.is_some() || self.driver != BIND && !self.used_by.is_empty()
     }
+
+    /// Formats something about the size of each copy, in the order of the column NODES.
+    pub(crate) fn sizes(&self, text: impl Fn(&Size) -> Option<String>) -> String {
+        let texts: Vec<Option<String>> =
+            self.copies.iter().map(|copy| copy.size.as_ref().and_then(&text)).collect();
+        if texts.iter().all(Option::is_none) {
+            return "-".to_owned();
+        }
+        texts.iter().map(|text| text.as_deref().unwrap_or("-")).collect::<Vec<_>>().join(", ")
+    }
 }
 
 /// The copy on one node, as that node reports it.
@@ -55,6 +66,8 @@ pub(crate) struct CopyRow {
     /// It was chosen, and the node has yet to confirm that.
     pub(crate) pending: bool,
     pub(crate) node_down: bool,
+    /// Null if it has no files on the node's own disks.
+    pub(crate) size: Option<Size>,
 }
 
 impl From<wire::CopyListing> for CopyRow {
@@ -67,6 +80,7 @@ impl From<wire::CopyListing> for CopyRow {
             modified: (copy.modified_ms != 0).then(|| Timestamp::from_millis(copy.modified_ms)),
             pending: copy.pending,
             node_down: copy.node_down,
+            size: None,
         }
     }
 }
@@ -151,16 +165,25 @@ pub(crate) fn row(listing: wire::VolumeListing) -> Result<VolumeRow, ConvertErro
 pub(crate) fn table(rows: &[VolumeRow], now: Timestamp) -> String {
     let line = |row: &VolumeRow| {
         let driver = if row.driver.is_empty() { "-" } else { &row.driver };
-        [row.name.clone(), driver.to_owned(), or_none(&places(row)), or_none(&row.used_by)]
+        let (size, growth) = (row.sizes(|size| Some(size.cell(now))), row.sizes(Size::growth));
+        [
+            row.name.clone(),
+            driver.to_owned(),
+            or_none(&places(row)),
+            or_none(&row.used_by),
+            size,
+            growth,
+        ]
     };
     if rows.iter().all(|row| row.protection == Protection::default()) {
-        return table::table(["VOLUME NAME", "DRIVER", "NODES", "USED BY"], rows.iter().map(line));
+        let header = ["VOLUME NAME", "DRIVER", "NODES", "USED BY", "SIZE", "GROWTH"];
+        return table::table(header, rows.iter().map(line));
     }
     let with_protection = |row: &VolumeRow| {
-        let [name, driver, nodes, users] = line(row);
-        [name, driver, nodes, users, or_none(&row.protection.summary(now))]
+        let [name, driver, nodes, users, size, growth] = line(row);
+        [name, driver, nodes, users, or_none(&row.protection.summary(now)), size, growth]
     };
-    let header = ["VOLUME NAME", "DRIVER", "NODES", "USED BY", "PROTECTION"];
+    let header = ["VOLUME NAME", "DRIVER", "NODES", "USED BY", "PROTECTION", "SIZE", "GROWTH"];
     table::table(header, rows.iter().map(with_protection))
 }
 
@@ -171,6 +194,10 @@ pub(crate) fn inspect(row: &VolumeRow) -> String {
     };
     let keys: Vec<String> =
         row.copies.iter().map(|copy| format!("Copy on {}", copy.hostname)).collect();
+    let size = |copy: &CopyRow| {
+        Some((format!("Size on {}", copy.hostname), copy.size.as_ref()?.details()))
+    };
+    let sizes: Vec<(String, String)> = row.copies.iter().filter_map(size).collect();
     let mut lines = vec![
         ("Name", row.name.clone()),
         ("ID", row.id.map(|id| id.to_string()).unwrap_or_default()),
@@ -183,6 +210,7 @@ pub(crate) fn inspect(row: &VolumeRow) -> String {
         ("Labels", pairs(&row.labels)),
     ];
     lines.extend(keys.iter().zip(&row.copies).map(|(key, copy)| (key.as_str(), copy.details())));
+    lines.extend(sizes.iter().map(|(key, size)| (key.as_str(), size.clone())));
     for (key, value) in row.protection.details() {
         lines.push((key, value));
     }
@@ -238,9 +266,9 @@ mod tests {
         let rows: Vec<VolumeRow> = rows.map(|one| row(one).unwrap()).into();
         assert_eq!(
             table(&rows, Timestamp::from_millis(0)),
-            "VOLUME NAME   DRIVER   NODES   USED BY\n\
-             db            local    n2      service db\n\
-             new           local    -       -"
+            "VOLUME NAME   DRIVER   NODES   USED BY      SIZE   GROWTH\n\
+             db            local    n2      service db   -      -\n\
+             new           local    -       -            -      -"
         );
         assert!(inspect(&rows[0]).contains("Nodes:       n2\n"), "{}", inspect(&rows[0]));
     }
@@ -256,7 +284,7 @@ mod tests {
         let json = serde_json::to_value(&db).unwrap();
         assert_eq!(json["backup"], serde_json::json!({"at": 1000, "target": "s3"}));
         let shown = table(&[db], Timestamp::from_millis(6_000));
-        assert!(shown.contains("PROTECTION") && shown.ends_with("backup 5 seconds ago"), "{shown}");
+        assert!(shown.contains("PROTECTION") && shown.contains("backup 5 seconds ago"), "{shown}");
     }
 
     #[test]

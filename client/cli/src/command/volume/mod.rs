@@ -1,6 +1,7 @@
 //! `weft volume`.
 
 mod backup_restore;
+mod disks;
 mod jobs;
 mod move_promote;
 mod removed;
@@ -16,6 +17,7 @@ use crate::output::row_format::DisplayFields;
 use crate::output::{DetailArgs, ListArgs, ReadArgs, Row, with_filter_keys};
 use crate::render::volume as render;
 use crate::render::volume::VolumeRow;
+use crate::render::volume_size::Size;
 use crate::value::label::Label;
 use crate::{fetch, output};
 use clap::{Args, Subcommand};
@@ -27,7 +29,7 @@ use weft_proto::wire;
 pub(crate) enum VolumeCommand {
     /// Create a volume; volumes that a service mounts are created automatically
     Create(CreateArgs),
-    /// List volumes
+    /// List volumes, with their size and growth
     #[command(visible_alias = "list")]
     #[command(mut_arg("filter", with_filter_keys::<VolumeRow>))]
     Ls(LsArgs),
@@ -65,6 +67,9 @@ pub(crate) struct LsArgs {
     /// List the removed volumes that can still be restored
     #[arg(long, conflicts_with = "all")]
     removed: bool,
+    /// List the disks that have volumes, and what fills them (not for users of one stack)
+    #[arg(long, conflicts_with_all = ["all", "removed"])]
+    disks: bool,
     #[command(flatten)]
     list: ListArgs,
 }
@@ -151,7 +156,11 @@ impl Row for VolumeRow {
 
     fn shown(&self) -> DisplayFields {
         let names: Vec<&str> = self.nodes.iter().map(|node| node.hostname.as_str()).collect();
-        vec![("Nodes", names.join(", "))]
+        vec![
+            ("Nodes", names.join(", ")),
+            ("Size", self.sizes(|size| Some(size.amount()))),
+            ("Growth", self.sizes(Size::growth)),
+        ]
     }
 }
 
@@ -194,13 +203,20 @@ async fn create(context: &CliContext, args: CreateArgs) -> anyhow::Result<()> {
     output::text(&volume.spec.unwrap_or_default().name)
 }
 
-async fn ls(context: &CliContext, LsArgs { all, removed, list }: LsArgs) -> anyhow::Result<()> {
+async fn ls(context: &CliContext, args: LsArgs) -> anyhow::Result<()> {
+    let LsArgs { all, removed, disks, list } = args;
     let client = context.connect().await?.with_read_options(list.read);
     if removed {
         return removed::ls(&client, list, context.now()).await;
     }
-    let (rows, others): (Vec<VolumeRow>, Vec<VolumeRow>) =
+    if disks {
+        return disks::ls(&client, list, context.now()).await;
+    }
+    let (mut rows, others): (Vec<VolumeRow>, Vec<VolumeRow>) =
         fetch::volumes(&client, "").await?.into_iter().partition(|row| all || row.is_of_cluster());
+    if !list.shows_only_ids() {
+        fetch::add_sizes(&client, "", &mut rows).await;
+    }
     let mut in_table: Option<Vec<VolumeRow>> = None;
     list.print(rows, |rows| {
         in_table = Some(rows.to_vec());
@@ -226,7 +242,9 @@ async fn inspect(context: &CliContext, args: &InspectArgs) -> anyhow::Result<()>
     let client = context.connect().await?.with_read_options(args.read);
     let mut volumes = Vec::new();
     let missing = each(&args.targets, async |target| {
-        volumes.extend(fetch::volumes(&client, target).await?);
+        let mut rows = fetch::volumes(&client, target).await?;
+        fetch::add_sizes(&client, target, &mut rows).await;
+        volumes.extend(rows);
         Ok(())
     })
     .await;
