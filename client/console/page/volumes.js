@@ -8,6 +8,7 @@ import { problemList } from './problems.js';
 import { restore } from './repairs.js';
 import { find } from './store.js';
 import { bytes, dayAndTime } from './format.js';
+import { sizeColumns, sizePlots } from './volume-sizes.js';
 
 const LOST = ['missing', 'emptied', 'replaced'];
 const isRunning = (job) => job && !['done', 'failed', 'cancelled'].includes(job.phase);
@@ -42,27 +43,28 @@ const places = (volume) => joined(volume.places.map((copy) => nodeLink(copy.node
 const standby = (volume) => joined(volume.spares.filter((spare) => spare.role === 'standby').map((spare) => h('span', {}, `${spare.hostname} `, h('span.quiet', {}, time(spare.at)))));
 const lastBackup = (volume) => (volume.backed_up ? time(volume.backed_up) : h('span.quiet', {}, 'never'));
 
-const columns = [
+// With a node, the sizes are those of its copies.
+const columns = (node = '') => [
   { name: 'Volume', kind: 'main', by: 'name', cell: (volume) => link('volumes', volume.name, volume.name) },
   { name: 'State', kind: 'status', by: rank, cell: (volume) => state(volume.health, volume.status) },
   { name: 'Used by', kind: 'wide', cell: users },
   { name: 'Node', by: (volume) => volume.places[0]?.hostname ?? '', cell: places },
-  { name: 'Size', kind: 'wide number', by: (volume) => volume.size ?? -1, cell: ({ size }) => (size === null ? '' : bytes(size)) },
+  ...sizeColumns(node),
   { name: 'Standby', kind: 'wide', cell: standby },
   { name: 'Last backup', kind: 'end', by: (volume) => -volume.backed_up, cell: (volume) => [h('span.narrow', {}, 'last backup: '), lastBackup(volume)] },
   { name: 'Message', kind: 'note', cell: (volume) => excerpt(volume.says) },
 ];
 
-export const volumeTable = (label, rows) => table({ label, columns, rows: rows.map(assess).sort(byHealth), empty: 'No volumes.' });
+export const volumeTable = (label, rows, node = '') => table({ label, columns: columns(node), rows: rows.map(assess).sort(byHealth), empty: 'No volumes.' });
 
 export const volumes = () => ({
   title: 'Volumes',
   content: withRemote('/api/volumes', (rows) => [
     list({
-      label: 'All volumes', columns, rows: rows.map(assess).sort(byHealth), empty: 'There are no volumes.',
+      label: 'All volumes', columns: columns(), rows: rows.map(assess).sort(byHealth), empty: 'There are no volumes.',
       filter: 'Filter by name, node or service', text: (volume) => [volume.name, volume.stack, volume.users, volume.status, volume.places.map((copy) => copy.hostname)],
     }),
-    rows.length > 0 && h('p.legend', {}, 'A size is that of the newest backup or spare copy.'),
+    rows.length > 0 && h('p.legend', {}, 'A size is the space that a volume takes on the disks of all its nodes, without spare copies.'),
   ]),
 });
 
@@ -97,13 +99,13 @@ export function volume(target) {
         ['Used by', users(found)],
         ['Stack', stackLink(found.stack)],
         ['Last backup', [lastBackup(found), found.backup_target && ` in ${found.backup_target}`]],
-        ['Size when last copied', found.size !== null && bytes(found.size)],
         ['Last job', job && !isRunning(job) && [`${job.kind} ${job.phase}, `, time(job.since)]],
         ['Driver', found.driver || 'local'],
         ['Created', found.created > 0 && time(found.created)],
         ['Options', pairs(found.options)],
         ['Labels', pairs(found.labels)],
       ]),
+      sizePlots(name),
       h('h2', {}, 'Copies'),
       table({ label: `Copies of ${name}`, columns: [...copyColumns, restoring((copy) => copy.role)], rows: copies.map((copy, key) => ({ ...copy, key })), empty: 'No node has its data yet.' }),
       h('h2', {}, 'Backups'),

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use weft_client::STALE;
 use weft_proto::wire;
 
-/// How long the list waits for sizes and finished jobs, which need a quorum. Half of the interval
+/// How long the list waits for finished jobs, which need a quorum. Half of the interval
 /// at which the page asks.
 const HISTORY_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -35,8 +35,6 @@ pub(super) struct VolumeRow {
     services: Vec<String>,
     copies: Vec<CopyRow>,
     spares: Vec<SpareRow>,
-    /// Bytes in its newest backup or spare copy. Nodes do not measure volumes otherwise.
-    size: Option<u64>,
     /// Time of the newest verified backup.
     backed_up: i64,
     backup_target: String,
@@ -90,15 +88,13 @@ pub(super) async fn list(user: User) -> Result<Json<Vec<VolumeRow>>> {
     let mut control = user.cluster.control().await?;
     let request = wire::ListVolumesRequest { target: String::new(), all: true, read: STALE };
     let volumes = control.list_volumes(request).await?.into_inner().volumes;
-    let history = async {
-        let backups = control.list_backups(wire::ListBackupsRequest::default()).await.ok()?;
-        let jobs = control.list_volume_jobs(wire::ListVolumeJobsRequest::default()).await.ok()?;
-        Some((backups.into_inner().backups, jobs.into_inner().jobs))
-    };
+    let history = control.list_volume_jobs(wire::ListVolumeJobsRequest::default());
     // The list is most needed when a node is lost, so it does without them.
-    let (backups, jobs) =
-        timeout(HISTORY_TIMEOUT, history).await.ok().flatten().unwrap_or_default();
-    let rows = volumes.into_iter().filter(is_of_cluster).map(|it| row(it, &backups, &jobs));
+    let jobs = match timeout(HISTORY_TIMEOUT, history).await {
+        Ok(Ok(listed)) => listed.into_inner().jobs,
+        Ok(Err(_)) | Err(_) => Vec::new(),
+    };
+    let rows = volumes.into_iter().filter(is_of_cluster).map(|it| row(it, &jobs));
     Ok(Json(rows.collect()))
 }
 
@@ -129,11 +125,7 @@ fn is_of_cluster(listing: &wire::VolumeListing) -> bool {
     listing.volume.is_some() || (!listing.source.starts_with('/') && !listing.users.is_empty())
 }
 
-fn row(
-    listing: wire::VolumeListing,
-    backups: &[wire::BackupListing],
-    jobs: &[wire::JobListing],
-) -> VolumeRow {
+fn row(listing: wire::VolumeListing, jobs: &[wire::JobListing]) -> VolumeRow {
     let services = listing.services;
     let volume = listing.volume.unwrap_or_default();
     let spec = volume.spec.unwrap_or_default();
@@ -141,14 +133,6 @@ fn row(
     let copies: Vec<CopyRow> = listing.copies.into_iter().map(CopyRow::from).collect();
     let protection = listing.protection.unwrap_or_default();
     let spares: Vec<SpareRow> = protection.spares.into_iter().map(SpareRow::from).collect();
-    let size = backups
-        .iter()
-        .filter(|it| it.volume == name)
-        .filter_map(|it| it.backup.as_ref())
-        .filter(|backup| !backup.dump)
-        .map(|backup| (backup.at_ms, backup.bytes))
-        .chain(spares.iter().map(|spare| (spare.at, spare.bytes)))
-        .max();
     // Jobs are listed oldest first.
     let last = jobs
         .iter()
@@ -167,7 +151,6 @@ fn row(
         services,
         copies,
         spares,
-        size: size.map(|(_, bytes)| bytes),
         backed_up: protection.backup_at_ms,
         backup_target: protection.backup_target,
         job: job.map(JobRow::from),
