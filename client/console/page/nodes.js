@@ -9,6 +9,7 @@ import { buttons, byHealth, facts, list, missing, problemsOf, rank, section, sta
 import { remote } from './remote.js';
 import { USAGE, gaps, rangeChoice, shareColumns, usageColumns, usagePlots } from './stats.js';
 import { taskTable } from './tasks.js';
+import { diskUse } from './volume-sizes.js';
 import { volumeTable } from './volumes.js';
 import { bytes, cpus } from './format.js';
 
@@ -69,9 +70,10 @@ export function node(target) {
         ['ID', h('code', {}, found.id)],
       ]),
       section('Use of the whole machine', offered && [gaps((other) => other === id), usagePlots('nodes', found)], rangeChoice()),
+      offered && diskUse(id, volumes),
       h('h2', {}, 'Tasks'),
       taskTable(`Tasks on ${found.name}`, tasksOf(id).sort(byHealth), 'It runs no tasks.', { first: 25, without: ['Node'] }),
-      volumes.length > 0 && [h('h2', {}, 'Volumes'), volumeTable(`Volumes on ${found.name}`, volumes)],
+      volumes.length > 0 && [h('h2', {}, 'Volumes'), volumeTable(`Volumes on ${found.name}`, volumes, id)],
     ],
   };
 }

@@ -52,6 +52,7 @@ pub(crate) const FILES: &[File] = &[
     file!("response-times.js", SCRIPT),
     file!("routes.js", SCRIPT),
     file!("volumes.js", SCRIPT),
+    file!("volume-sizes.js", SCRIPT),
     file!("images.js", SCRIPT),
     file!("secrets.js", SCRIPT),
     file!("stats.js", SCRIPT),

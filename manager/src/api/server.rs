@@ -7,7 +7,7 @@ use crate::api::{
     audit, autolock, backup_target, ca_rotation, certificates, cluster, dry_run, explain, image,
     issuer, job, join_token, key_rotation, login, network, node, problem, public_dns, receiver,
     registry_login, release, secret_or_config, service, stats, task, user, volume, volume_job,
-    watch,
+    volume_sizes, watch,
 };
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
@@ -105,6 +105,7 @@ handlers! {
         state_hash(StateHashRequest) -> StateHashResponse = cluster::state_hash;
         list_images(ListImagesRequest) -> ListImagesResponse = image::list;
         list_volume_jobs(ListVolumeJobsRequest) -> ListVolumeJobsResponse = volume_job::list;
+        get_volume_sizes(GetVolumeSizesRequest) -> GetVolumeSizesResponse = volume_sizes::get;
         get_keys(GetKeysRequest) -> GetKeysResponse = key_rotation::get;
         list_networks(ListNetworksRequest) -> ListNetworksResponse = network::list;
         list_nodes(ListNodesRequest) -> ListNodesResponse = node::list;

@@ -14,6 +14,7 @@ mod sample;
 #[cfg(test)]
 mod tests;
 mod traffic;
+mod volumes;
 
 use archive::Archive;
 use history::Histories;
@@ -50,6 +51,8 @@ const WINDOW_MAX: Duration = Duration::from_secs(15);
 const ROUTER_TIMEOUT: Duration = Duration::from_millis(500);
 /// Timeout for the stored samples. With the above, it fits into the time that a manager waits.
 const ARCHIVE_TIMEOUT: Duration = Duration::from_millis(1800);
+/// The same for the growth of volumes, since a manager waits only a second for a list of them.
+const GROWTH_TIMEOUT: Duration = Duration::from_millis(600);
 /// Maximum size of the router's samples of requests.
 const MAX_SAMPLE_BYTES: usize = 3 << 20;
 /// Maximum size of its response times: enough for tens of thousands of busy services.
@@ -77,6 +80,8 @@ pub struct SamplerConfig {
     pub nano_cpus: u64,
     /// Directories whose disks are measured, besides those of the runtime.
     pub data_dirs: Vec<PathBuf>,
+    /// The latest sizes of volumes.
+    pub volume_sizes: watch::Receiver<wire::NodeVolumeSizes>,
     /// Directory for the samples.
     pub dir: PathBuf,
     /// Provides the time.
@@ -135,6 +140,10 @@ impl Sampler {
         request: wire::NodeStatsRequest,
         desired: &Desired,
     ) -> wire::NodeStats {
+        if let Some(query) = &request.volumes {
+            let sizes = self.volume_sizes(query, Timestamp::from_millis(request.now_ms)).await;
+            return wire::NodeStats { volumes: Some(sizes), ..wire::NodeStats::default() };
+        }
         if let Some(query) = &request.samples {
             let routed = self.ask_router("/samples", query.encode_to_vec(), MAX_SAMPLE_BYTES);
             let mut all: wire::RequestSamples =
@@ -215,6 +224,27 @@ impl Sampler {
         stats
     }
 
+    /// Reports sizes, with their past unless the disk is too slow for that.
+    async fn volume_sizes(
+        &self,
+        query: &wire::VolumeSizeQuery,
+        manager: Timestamp,
+    ) -> wire::NodeVolumeSizes {
+        let now = self.config.clock.timestamp();
+        let range = (query.range_seconds > 0).then(|| Range::covering(query.range_seconds));
+        let read = self.with_archive(move |archive| {
+            let steps = |range: Range, end: Timestamp| -> Vec<volumes::Sizes> {
+                archive.read(range, end).map(|sample| sample.volumes).collect()
+            };
+            let range = range.map(|range| steps(range, history::end(now, manager)));
+            volumes::Past { day: steps(volumes::GROWTH, now), range: range.unwrap_or_default() }
+        });
+        let patience = if range.is_some() { ARCHIVE_TIMEOUT } else { GROWTH_TIMEOUT };
+        let past = timeout(patience, read).await.ok().flatten().unwrap_or_default();
+        let current = self.config.volume_sizes.borrow().clone();
+        volumes::report(current, &past, query, manager.as_millis().saturating_sub(now.as_millis()))
+    }
+
     async fn measure(
         &self,
         desired: watch::Receiver<Arc<Desired>>,
@@ -232,6 +262,7 @@ impl Sampler {
                 let traffic = self.traffic.lock().end_step();
                 let mut sample = Sample::between((&*last, &*reading), end, traffic, &state);
                 sample.responses = self.responses.lock().end_step();
+                sample.volumes = volumes::sample(&self.config.volume_sizes.borrow());
                 // The queue is full only after the disk has stalled for an hour.
                 let _ = samples.try_send((end, sample));
             }

@@ -3,6 +3,7 @@
 use crate::stats::report::Span;
 use crate::stats::responses;
 use crate::stats::traffic::Traffic;
+use crate::stats::volumes::{self, Size};
 use prost::Message;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -38,6 +39,9 @@ pub(super) struct Sample {
     /// The most bytes in use on the file system of each directory.
     #[prost(btree_map = "string, uint64", tag = "5")]
     pub(super) disks: BTreeMap<String, u64>,
+    /// By the name of a volume, or the path of a bind mount.
+    #[prost(btree_map = "string, message", tag = "15")]
+    pub(super) volumes: BTreeMap<String, Size>,
 }
 
 /// What the machine or a service used in a step.
@@ -91,6 +95,7 @@ impl Sample {
         self.measured_ms = self.measured_ms.saturating_add(part.measured_ms);
         self.machine.include(&part.machine);
         responses::include(&mut self.responses, &part.responses, MAX_SERVICES);
+        volumes::include(&mut self.volumes, &part.volumes);
         for (id, amounts) in &part.services {
             self.services.entry(id.clone()).or_default().include(amounts);
         }

@@ -31,6 +31,7 @@ fn sampler(dir: &Path) -> Sampler {
         router_dir: None,
         nano_cpus: reading::NANO,
         data_dirs: vec![dir.to_owned()],
+        volume_sizes: tokio::sync::watch::channel(Default::default()).1,
         dir: dir.to_owned(),
         clock: Arc::new(TokioClock(Instant::now())),
     })

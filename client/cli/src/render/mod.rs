@@ -40,3 +40,4 @@ pub(crate) mod top;
 pub(crate) mod user;
 pub(crate) mod volume;
 pub(crate) mod volume_job;
+pub(crate) mod volume_size;

@@ -100,7 +100,22 @@ async fn routes_are_read_in_the_managers_context() {
 }
 
 #[tokio::test]
-async fn a_volume_has_the_size_of_its_newest_copy_and_its_last_job() {
+async fn what_was_not_measured_of_a_volume_is_null_and_not_zero() {
+    let (fake, browser) = open().await;
+    let copy =
+        wire::CopySize { source: "db".to_owned(), history: vec![0, -1, 7], ..Default::default() };
+    let sizes = wire::GetVolumeSizesResponse { copies: vec![copy], ..Default::default() };
+    fake.set_response("GetVolumeSizes", &sizes);
+    let shown = browser.json("/api/volumes/db/sizes?seconds=3600").await;
+    let copy = &shown["copies"]["db"][0];
+    assert!(copy["bytes"].is_null() && copy["growth"].is_null(), "{copy}");
+    assert_eq!(copy["history"], json!([0, null, 7]));
+    let asked = fake.requests::<wire::GetVolumeSizesRequest>("GetVolumeSizes");
+    assert_eq!((asked[0].target.as_str(), asked[0].range_seconds), ("db", 3600));
+}
+
+#[tokio::test]
+async fn a_volume_has_its_copies_its_backups_and_its_last_job() {
     let (fake, browser) = open().await;
     let without_history = json!([{
         "id": "v1", "name": "db", "stack": "shop", "driver": "", "options": [],
@@ -109,7 +124,7 @@ async fn a_volume_has_the_size_of_its_newest_copy_and_its_last_job() {
             {"node": "n1", "hostname": "n1", "state": "current", "replicas": [], "node_down": false},
         ],
         "spares": [{"hostname": "n2", "role": "standby", "at": 5, "bytes": 50}],
-        "size": 50, "backed_up": 7, "backup_target": "offsite", "job": null, "problems": [],
+        "backed_up": 7, "backup_target": "offsite", "job": null, "problems": [],
     }]);
     assert_eq!(browser.json("/api/volumes").await, without_history);
 
@@ -135,7 +150,6 @@ async fn a_volume_has_the_size_of_its_newest_copy_and_its_last_job() {
     let jobs = vec![wire::JobListing { job: Some(job), ..wire::JobListing::default() }];
     fake.set_response("ListVolumeJobs", &wire::ListVolumeJobsResponse { jobs });
     let volumes = browser.json("/api/volumes").await;
-    assert_eq!(volumes[0]["size"], 60, "a dump says nothing about the size");
     assert_eq!(volumes[0]["job"]["error"], "no space");
     assert_eq!(
         browser.json("/api/volumes/db/backups").await[0],

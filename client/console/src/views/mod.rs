@@ -8,6 +8,7 @@ mod routes;
 mod secrets;
 mod service;
 mod stats;
+mod volume_sizes;
 mod volumes;
 
 use crate::state::Console;
@@ -25,6 +26,8 @@ pub(crate) fn routes() -> Router<Console> {
         .route("/api/routes/{id}/stats", get(response_times::of_service))
         .route("/api/volumes", get(volumes::list))
         .route("/api/volumes/{id}/backups", get(volumes::backups))
+        .route("/api/volumes/{id}/sizes", get(volume_sizes::history))
+        .route("/api/volume-sizes", get(volume_sizes::list))
         .route("/api/images", get(images::list))
         .route("/api/secrets", get(secrets::secrets))
         .route("/api/configs", get(secrets::configs))

@@ -42,6 +42,7 @@ specs_in! {
     GetKeysResponse {}
     GetProgrammedResponse {}
     GetStatsResponse {}
+    GetVolumeSizesResponse {}
     ListBackupTargetsResponse {}
     ListBackupsResponse {}
     ListCertificatesResponse {}

@@ -92,6 +92,7 @@ pub(super) const TABLE: &[Rpc] = &[
         .does("backing up, restoring or moving data"),
     rpc("/weft.v1.Control/CancelVolumeJob", OPERATORS).in_stack().does("canceling volume jobs"),
     rpc("/weft.v1.Control/ListVolumeJobs", VIEWERS).in_stack().does("listing volume jobs"),
+    rpc("/weft.v1.Control/GetVolumeSizes", VIEWERS).in_stack().does("reading sizes of volumes"),
     rpc("/weft.v1.Control/ListBackups", VIEWERS).in_stack().does("listing backups"),
     rpc("/weft.v1.Control/AddBackupTarget", ROOT).does("adding backup targets"),
     rpc("/weft.v1.Control/UpdateBackupTarget", ROOT).does("updating backup targets"),

@@ -48,6 +48,7 @@ const CONTROL: &[(&str, For)] = &[
     ("StartVolumeJob", For::Operators),
     ("CancelVolumeJob", For::Operators),
     ("ListVolumeJobs", For::Viewers),
+    ("GetVolumeSizes", For::Viewers),
     ("ListBackups", For::Viewers),
     ("AddBackupTarget", For::Root),
     ("UpdateBackupTarget", For::Root),

@@ -25,6 +25,7 @@ const READS: &[&str] = &[
     "Control/ListNetworks",
     "Control/ListVolumes",
     "Control/ListVolumeJobs",
+    "Control/GetVolumeSizes",
     "Control/ListBackups",
     "Control/ListBackupTargets",
     "Control/ListReceivers",
