@@ -174,13 +174,17 @@ fn scaled() -> wire::WatchEvent {
 
 /// A cluster with this many running tasks.
 pub(super) fn cluster(count: u32) -> FakeCluster {
+    lists(count).streams_and_stays_open("Watch", &[scaled(), wire::WatchEvent::default()])
+}
+
+/// The same without a watch.
+pub(super) fn lists(count: u32) -> FakeCluster {
     FakeCluster::default()
         .returns("ListNodes", &nodes())
         .returns("ListServices", &services(count, count))
         .returns("ListTasks", &tasks((1..=count).map(task).collect()))
         .returns("ListNetworks", &networks())
         .returns("ListProblems", &wire::ListProblemsResponse::default())
-        .streams_and_stays_open("Watch", &[scaled(), wire::WatchEvent::default()])
 }
 
 /// Makes the first task fail.

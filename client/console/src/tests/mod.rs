@@ -2,6 +2,7 @@
 
 mod actions;
 mod fixture;
+mod following;
 mod problems;
 mod stats;
 mod views;
