@@ -278,6 +278,7 @@ mod tests {
     use tokio_stream::wrappers::UnboundedReceiverStream;
     use weft_core::fixture::*;
     use weft_proto::command::Change;
+    use weft_proto::log_order::past_end;
 
     /// Every query, with the sender of its lines.
     #[derive(Default)]
@@ -306,7 +307,7 @@ mod tests {
     fn line(task: u128, at_ms: i64, text: &str) -> wire::LogLine {
         wire::LogLine {
             task_id: task_id(task).to_string(),
-            node_id: "n".to_owned(),
+            node_id: node_id(1).to_string(),
             at_ms,
             line: text.as_bytes().to_vec(),
             ..wire::LogLine::default()
@@ -314,7 +315,7 @@ mod tests {
     }
 
     fn note(text: &str) -> wire::LogLine {
-        wire::LogLine { node_id: "n".to_owned(), note: text.to_owned(), ..wire::LogLine::default() }
+        wire::LogLine { node_id: node_id(1).to_string(), note: text.to_owned(), ..wire::LogLine::default() }
     }
 
     async fn text(lines: &mut LogLines) -> String {
@@ -393,7 +394,7 @@ mod tests {
             (read, lines)
         });
         let (query, agent) = agents.asked().await;
-        assert_eq!((query.since_ms, query.all), (2, true));
+        assert_eq!((query.since_ms, query.all), (0, true));
         for (at, reported) in [(2, "b"), (2, "c"), (2, "d"), (3, "e")] {
             agent.send(line(1, at, reported)).unwrap();
         }
@@ -440,5 +441,78 @@ mod tests {
         old.send(line(1, 1, "a late one")).unwrap();
         new.send(line(1, 1, "a")).unwrap();
         assert_eq!(reading.await.unwrap(), "a");
+    }
+
+    /// Follows a service whose only task has ended on node 1, from the time 50,000.
+    fn begin_with_marks(tail: u32) -> (FakeProposer, Arc<Agents>, LogLines) {
+        let web = service(1, 1);
+        let mut ended = task(1, &web).on(&node(1)).state(TaskState::Complete);
+        ended.status.exit_code = Some(0);
+        let fake = FakeProposer::new(vec![node(1).into(), web.into(), ended.into()]);
+        let agents = Arc::new(Agents::default());
+        let selection = wire::LogSelection {
+            service_ids: vec![service_id(1).to_string()],
+            marks: true,
+            ordered: true,
+            ..Default::default()
+        };
+        let tasks = vec![task_id(1)];
+        let query = LogQuery { tasks, follow: true, tail, selection, ..LogQuery::default() };
+        let (followed, now) = (Followed::Service(service_id(1)), Timestamp::from_millis(50_000));
+        let lines = follow(agents.clone(), &fake.store(), followed, query, now);
+        (fake, agents, lines)
+    }
+
+    /// Reads this many lines in the background. The end of the past has no text.
+    fn read(mut lines: LogLines, count: usize) -> tokio::task::JoinHandle<Vec<String>> {
+        tokio::spawn(async move {
+            let mut texts = Vec::new();
+            for _ in 0..count {
+                texts.push(text(&mut lines).await);
+            }
+            texts
+        })
+    }
+
+    async fn answer(agents: &Agents, lines: &[wire::LogLine]) -> LogQuery {
+        let (query, agent) = agents.asked().await;
+        lines.iter().for_each(|line| agent.send(line.clone()).unwrap());
+        query
+    }
+
+    fn down(mark: wire::LogMark) -> wire::LogLine {
+        wire::LogLine { mark: mark.into(), ..note("down") }
+    }
+
+    const BACK: &str = "node n1 is back, and its missing lines were read";
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_that_returns_sends_what_its_ended_and_removed_tasks_wrote_meanwhile() {
+        let (_fake, agents, lines) = begin_with_marks(0);
+        let reading = read(lines, 7);
+        // Task 2 is no longer in the cluster.
+        let (a, b) = (line(1, 70_000, "a"), line(2, 70_001, "b"));
+        let missing = down(wire::LogMark::Missing);
+        answer(&agents, &[past_end(), a.clone(), b.clone(), missing.clone()]).await;
+        answer(&agents, &[missing, past_end()]).await;
+        let rest = [a, b, line(2, 70_001, "c"), line(1, 80_000, "d"), past_end()];
+        let query = answer(&agents, &rest).await;
+        assert_eq!((query.node, query.since_ms), (Some(node_id(1)), 60_001));
+        assert_eq!(query.tasks, [task_id(1)]);
+        assert!(query.all && query.asks_all_nodes());
+        assert_eq!(reading.await.unwrap(), ["", "a", "b", "down", "c", "d", BACK]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_that_was_down_from_the_start_sends_its_tail_and_all_later_lines() {
+        let (_fake, agents, lines) = begin_with_marks(5);
+        let reading = read(lines, 5);
+        answer(&agents, &[down(wire::LogMark::Unreached), past_end()]).await;
+        let old = line(1, 50_000, "old");
+        let tail = answer(&agents, std::slice::from_ref(&old)).await;
+        assert_eq!((tail.tail, tail.until_ms, tail.follow), (5, 50_000, false));
+        let later = answer(&agents, &[old, line(1, 60_000, "new"), past_end()]).await;
+        assert_eq!((later.all, later.since_ms, later.follow), (true, 50_000, true));
+        assert_eq!(reading.await.unwrap(), ["down", "", "old", "new", BACK]);
     }
 }
