@@ -30,6 +30,8 @@ pub mod terminal_text;
 pub mod text_file;
 pub mod time_point;
 pub mod volume_job;
+#[doc(hidden)]
+pub mod watch;
 
 pub use connection::{Client, Control, default_socket};
 pub use error::{RequestError, Unreachable, is_denied};
