@@ -4,33 +4,23 @@ use crate::render::{join_token, table, time};
 use serde::Serialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
+use weft_client::watch::{Change, Kept, Step};
 use weft_proto::object::{KeyPhase, Network, Node, SecretOrConfig, Service, Task, User, Volume};
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
 use weft_proto::wire::object::Kind;
-use weft_proto::wire::object_key::Kind as KeyKind;
 
 /// Maximum length of a value; longer ones are truncated.
 const MAX_VALUE_LENGTH: usize = 60;
 /// Maximum number of changed fields in a line.
 const MAX_FIELDS: usize = 4;
 
-/// Kind and ID of an object. Ordered by kind.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Key {
-    pub(crate) kind: &'static str,
-    pub(crate) id: String,
-}
-
 /// The parts of an object that events need.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct ObjectSnapshot {
-    pub(crate) key: Key,
-    pub(crate) name: String,
-    /// Whether the last change created the object.
-    pub(crate) new: bool,
+    name: String,
     /// Content, for comparison.
-    pub(crate) body: Value,
+    body: Value,
 }
 
 /// Kind of change.
@@ -74,33 +64,25 @@ pub(crate) struct FieldChange {
     pub(crate) to: Value,
 }
 
-/// Converts an object; `None` if its kind is unknown here.
-pub(crate) fn snapshot(object: wire::Object) -> Option<ObjectSnapshot> {
-    let none = String::new();
-    let (kind, id, meta) = match object.kind.as_ref()? {
-        Kind::Cluster(cluster) => ("cluster", &cluster.id, &cluster.meta),
-        Kind::Node(node) => ("node", &node.id, &node.meta),
-        Kind::Network(network) => ("network", &network.id, &network.meta),
-        Kind::Service(service) => ("service", &service.id, &service.meta),
-        Kind::Task(task) => ("task", &task.id, &task.meta),
-        Kind::User(user) => ("user", &user.id, &user.meta),
-        Kind::JoinToken(token) => ("join-token", &token.id, &token.meta),
-        Kind::Secret(secret) => ("secret", &secret.id, &secret.meta),
-        Kind::Config(config) => ("config", &config.id, &config.meta),
-        Kind::KeyRing(ring) => ("keys", &none, &ring.meta),
-        Kind::Volume(volume) => ("volume", &volume.id, &volume.meta),
-        Kind::Image(image) => ("image", &image.id, &image.meta),
-        Kind::BackupTarget(target) => ("backup-target", &target.id, &target.meta),
-        Kind::BackupRepository(repository) => {
-            ("backup-repository", &repository.id, &repository.meta)
-        }
-        Kind::VolumeJob(job) => ("volume-job", &job.id, &job.meta),
-        Kind::Release(release) => ("release", &release.id, &release.meta),
-    };
-    let key = Key { kind, id: id.clone() };
-    let meta = meta.unwrap_or_default();
-    let (name, body) = read(object.kind?);
-    Some(ObjectSnapshot { key, name, new: meta.created_at_ms == meta.updated_at_ms, body })
+impl Kept for ObjectSnapshot {
+    fn keep(object: Kind) -> Option<Self> {
+        let (name, body) = read(object);
+        Some(ObjectSnapshot { name, body })
+    }
+}
+
+impl From<Change<ObjectSnapshot>> for EventRow {
+    fn from(change: Change<ObjectSnapshot>) -> Self {
+        let Change { revision, at, key, step } = change;
+        let (action, name, changes) = match step {
+            Step::Put { old, new, is_created } => {
+                let action = if is_created { Action::Create } else { Action::Update };
+                (action, new.name, old.map_or_else(Vec::new, |old| diff(&old.body, &new.body)))
+            }
+            Step::Removed { name, .. } => (Action::Remove, name, Vec::new()),
+        };
+        EventRow { revision, at, kind: key.kind, id: key.id, name, action, changes }
+    }
 }
 
 fn read(kind: Kind) -> (String, Value) {
@@ -156,29 +138,6 @@ fn keys(ring: &wire::KeyRing) -> Value {
         Some((format!("epoch {}", epoch.number), Value::String(phase)))
     });
     Value::Object(phases.collect())
-}
-
-/// Converts the key of a removed object.
-pub(crate) fn removed(key: wire::ObjectKey) -> Option<Key> {
-    let (kind, id) = match key.kind? {
-        KeyKind::Cluster(_) => ("cluster", String::new()),
-        KeyKind::Node(id) => ("node", id),
-        KeyKind::Network(id) => ("network", id),
-        KeyKind::Service(id) => ("service", id),
-        KeyKind::Task(id) => ("task", id),
-        KeyKind::User(id) => ("user", id),
-        KeyKind::JoinToken(id) => ("join-token", id),
-        KeyKind::Secret(id) => ("secret", id),
-        KeyKind::Config(id) => ("config", id),
-        KeyKind::KeyRing(_) => ("keys", String::new()),
-        KeyKind::Volume(id) => ("volume", id),
-        KeyKind::Image(id) => ("image", id),
-        KeyKind::BackupTarget(id) => ("backup-target", id),
-        KeyKind::BackupRepository(id) => ("backup-repository", id),
-        KeyKind::VolumeJob(id) => ("volume-job", id),
-        KeyKind::Release(id) => ("release", id),
-    };
-    Some(Key { kind, id })
 }
 
 /// Compares two versions of an object, field by field.
@@ -261,6 +220,7 @@ fn text(field: &str, value: &Value) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::test_objects;
     use serde_json::json;
 
     #[test]
@@ -307,5 +267,24 @@ mod tests {
         assert!(line(&row).ends_with("d 1 -> 2, and 2 more"), "{}", line(&row));
         assert_eq!(row.changes.len(), 6);
         assert_eq!(text("f", &json!("x".repeat(99))).len(), MAX_VALUE_LENGTH + 3);
+    }
+
+    #[test]
+    fn an_object_is_created_updated_and_removed() {
+        let service = |replicas| {
+            let service = wire::Service::from(&test_objects::service(replicas));
+            ObjectSnapshot::keep(Kind::Service(service)).unwrap()
+        };
+        let steps = [
+            Step::Put { old: None, new: service(2), is_created: true },
+            Step::Put { old: Some(service(2)), new: service(5), is_created: false },
+            Step::Removed { old: None, name: "web".to_owned() },
+        ];
+        let rows = steps.map(|step| {
+            let key = weft_client::watch::Key { kind: "service", id: "s1".to_owned() };
+            let row = EventRow::from(Change { revision: 5, at: Timestamp::default(), key, step });
+            (row.action, row.changes.len())
+        });
+        assert_eq!(rows, [(Action::Create, 0), (Action::Update, 1), (Action::Remove, 0)]);
     }
 }

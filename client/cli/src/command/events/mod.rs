@@ -1,19 +1,18 @@
 //! `weft events`.
 
 mod range;
-mod watch_state;
 
 use self::range::{Bound, Range};
-use self::watch_state::{WatchState, WatchUpdate};
 use crate::cli_context::CliContext;
 use crate::output::row_format::ListFormat;
 use crate::render::event;
-use crate::render::event::EventRow;
+use crate::render::event::{EventRow, ObjectSnapshot};
 use anyhow::Context as _;
 use clap::Args;
 use std::str::FromStr;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
+use weft_client::watch::{Tracker, Update};
 use weft_client::{Client, RequestError};
 use weft_proto::wire;
 
@@ -159,13 +158,13 @@ async fn follow(
     args: &EventsArgs,
     range: Range,
 ) -> anyhow::Result<()> {
-    let mut state = WatchState::new(range.since_revision);
+    let mut tracker = Tracker::<ObjectSnapshot>::new(range.since_revision);
     let mut client = Some(client);
     let mut troubled = false;
     loop {
-        let seen_revision = state.seen_revision();
+        let seen_revision = tracker.revision();
         let broken = match client.take() {
-            Some(client) => match stream(&client, args, range, &mut state).await {
+            Some(client) => match stream(&client, args, range, &mut tracker).await {
                 Ok(()) => return Ok(()),
                 Err(broken) => broken,
             },
@@ -184,10 +183,10 @@ async fn follow(
         if broken.is::<CannotPrint>() || broken.is::<std::io::Error>() {
             return Err(broken);
         }
-        state.interrupted();
-        troubled &= state.seen_revision() == seen_revision;
+        tracker.interrupted();
+        troubled &= tracker.revision() == seen_revision;
         if !troubled {
-            let seen_revision = state.seen_revision();
+            let seen_revision = tracker.revision();
             eprintln!("weft: {broken:#}; reconnecting, to resume after revision {seen_revision}");
             troubled = true;
         }
@@ -200,14 +199,14 @@ async fn stream(
     client: &Client,
     args: &EventsArgs,
     range: Range,
-    state: &mut WatchState,
+    tracker: &mut Tracker<ObjectSnapshot>,
 ) -> anyhow::Result<()> {
     let kinds = args.filter.iter().filter_map(|filter| match filter {
         Filter::Kind(kind) | Filter::Object(kind, _) => Some((*kind).into()),
         Filter::Name(_) | Filter::Action(_) => None,
     });
     let request = wire::WatchRequest {
-        since_revision: state.seen_revision(),
+        since_revision: tracker.revision(),
         kinds: kinds.collect(),
         until_revision: range.until_revision.unwrap_or_default(),
         since_ms: range.since_ms.unwrap_or_default(),
@@ -215,18 +214,19 @@ async fn stream(
     let mut events =
         client.control().watch(request).await.map_err(RequestError::from)?.into_inner();
     loop {
-        if range.until_revision.is_some_and(|until| state.seen_revision() >= until) {
+        if range.until_revision.is_some_and(|until| tracker.revision() >= until) {
             return Ok(());
         }
         let Some(event) = events.message().await.map_err(RequestError::from)? else {
             anyhow::bail!("the manager closed the stream");
         };
-        match state.take(event)? {
-            WatchUpdate::Rows(mut rows) => {
+        match tracker.take(event)? {
+            Update::Changes(changes) => {
+                let mut rows: Vec<EventRow> = changes.into_iter().map(EventRow::from).collect();
                 rows.retain(|row| range.contains(row) && matches_filters(&args.filter, row));
                 args.format.print_lines(&rows, event::line).context(CannotPrint)?;
             }
-            WatchUpdate::Missed { since, reason } => eprintln!(
+            Update::Missed { since, reason } => eprintln!(
                 "weft: events after revision {since} were missed: {reason}; continuing with new \
                  events"
             ),
