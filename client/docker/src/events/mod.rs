@@ -4,7 +4,6 @@
 mod event;
 mod lines;
 mod object;
-mod tracker;
 
 pub(crate) use lines::complete_lines;
 
@@ -12,7 +11,7 @@ use crate::cluster::Cluster;
 use crate::engine;
 use crate::error::Result;
 use crate::events::event::{Event, FILTERS, SWARM_TYPES};
-use crate::events::tracker::Tracker;
+use crate::events::object::Observed;
 use crate::filters::Filters;
 use crate::time::from_query;
 use axum::Router;
@@ -26,6 +25,7 @@ use futures::{StreamExt, stream};
 use serde::Deserialize;
 use std::time::Duration;
 use tonic::{Code, Streaming};
+use weft_client::watch::{Tracker, Update};
 use weft_proto::wire;
 use weft_proto::wire::ObjectKind;
 
@@ -108,7 +108,7 @@ async fn cluster_events(
     };
     let watched = Watch {
         changes,
-        tracker: Tracker::default(),
+        tracker: Tracker::new(0),
         filters: filters.clone(),
         until,
         until_revision,
@@ -129,7 +129,7 @@ fn after(millis: i64, lines: EventLines) -> EventLines {
 /// State of a running watch.
 struct Watch {
     changes: Streaming<wire::WatchEvent>,
-    tracker: Tracker,
+    tracker: Tracker<Observed>,
     filters: Filters,
     /// Later events are dropped. In milliseconds.
     until: Option<i64>,
@@ -141,26 +141,30 @@ impl Watch {
     /// Returns the lines of the next change; `None` at the end.
     async fn next(mut self) -> Option<(std::io::Result<Bytes>, Self)> {
         loop {
-            let event = match self.changes.message().await {
-                Ok(event) => event?,
-                Err(status) => {
-                    // Aborts the connection, so that clients reconnect.
-                    let broken = std::io::Error::other(status.message().to_owned());
-                    return Some((Err(broken), self));
-                }
+            let update = match self.changes.message().await {
+                Ok(event) => self.tracker.take(event?).map_err(|gap| gap.to_string()),
+                Err(status) => Err(status.message().to_owned()),
             };
-            let progress = self.tracker.take(event);
+            let changes = match update {
+                Ok(Update::Changes(changes)) => changes,
+                Ok(Update::Missed { reason, .. }) => {
+                    tracing::warn!(reason, "a client of /events missed some events");
+                    continue;
+                }
+                // Aborts the connection, so that clients reconnect.
+                Err(broken) => return Some((Err(std::io::Error::other(broken)), self)),
+            };
             let in_time = |event: &Event| self.until.is_none_or(|until| event.at_ms() <= until);
-            let lines: String = progress
-                .events
-                .iter()
+            let lines: String = changes
+                .into_iter()
+                .filter_map(object::event)
                 .filter(|event| in_time(event) && event.matches(&self.filters))
-                .map(Event::line)
+                .map(|event| event.line())
                 .collect();
             if !lines.is_empty() {
                 return Some((Ok(lines.into()), self));
             }
-            if self.until_revision != 0 && progress.revision >= self.until_revision {
+            if self.until_revision != 0 && self.tracker.revision() >= self.until_revision {
                 return None;
             }
         }
@@ -241,5 +245,19 @@ mod tests {
         tokio::spawn(async { axum::serve(listener, Router::new()).await });
         let error = events.next().await.unwrap().unwrap_err();
         assert!(error.to_string().contains("engine has started"), "{error}");
+    }
+
+    #[tokio::test]
+    async fn a_gap_in_the_watch_breaks_the_stream_so_that_clients_reconnect() {
+        let changes = [(0, 5), (6, 7)].map(|(previous, revision)| {
+            let change = wire::WatchChange { revision, previous, ..Default::default() };
+            wire::WatchEvent { kind: Some(wire::watch_event::Kind::Change(change)) }
+        });
+        let cluster = FakeCluster::default().streams("Watch", &changes).connect();
+        let Ok(mut events) = cluster_events(&cluster, &Filters::default(), None, None).await else {
+            panic!("no stream");
+        };
+        let error = events.next().await.unwrap().unwrap_err();
+        assert_eq!(error.to_string(), "events between revisions 5 and 7 are missing");
     }
 }

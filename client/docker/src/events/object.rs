@@ -1,16 +1,18 @@
-//! Extracts event attributes from an object: its name, and what changed.
+//! Turns the change of an object into an event, with its name and what changed as attributes.
 
+use crate::events::event::{Action, Event};
 use crate::node::state_name;
 use std::collections::BTreeMap;
+use weft_client::watch::{Change, Kept, Step};
 use weft_proto::wire;
 use weft_proto::wire::object::Kind;
-use weft_proto::wire::object_key;
+
+/// The kinds of objects that have events in Docker.
+const TYPES: [&str; 5] = ["config", "network", "node", "secret", "service"];
 
 /// The parts of an object that events need.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Observed {
-    pub(super) r#type: &'static str,
-    pub(super) id: String,
     name: String,
     /// The values whose changes are reported.
     values: BTreeMap<Value, String>,
@@ -41,25 +43,15 @@ impl Value {
     }
 }
 
-impl Observed {
-    /// Converts an object; `None` if Docker has no events for its kind.
-    pub(super) fn read(object: wire::Object) -> Option<Self> {
-        let seen = |r#type, id, name, values| Observed { r#type, id, name, values };
-        let no_values = BTreeMap::new();
-        Some(match object.kind? {
-            Kind::Node(node) => {
-                let name = node.description.as_ref()?.hostname.clone();
-                let values = node_values(&node);
-                seen("node", node.id, name, values)
-            }
+impl Kept for Observed {
+    fn keep(object: Kind) -> Option<Self> {
+        let (name, values) = match object {
+            Kind::Node(node) => (node.description.as_ref()?.hostname.clone(), node_values(&node)),
             Kind::Service(service) => {
-                let name = service.spec.as_ref()?.name.clone();
-                let values = service_values(&service);
-                seen("service", service.id, name, values)
+                (service.spec.as_ref()?.name.clone(), service_values(&service))
             }
-            Kind::Network(network) => seen("network", network.id, network.spec?.name, no_values),
-            Kind::Secret(secret) => seen("secret", secret.id, secret.spec?.name, no_values),
-            Kind::Config(config) => seen("config", config.id, config.spec?.name, no_values),
+            Kind::Network(network) => (network.spec?.name, BTreeMap::new()),
+            Kind::Secret(file) | Kind::Config(file) => (file.spec?.name, BTreeMap::new()),
             Kind::Cluster(_)
             | Kind::Task(_)
             | Kind::KeyRing(_)
@@ -71,68 +63,45 @@ impl Observed {
             | Kind::Release(_)
             | Kind::VolumeJob(_)
             | Kind::Volume(_) => return None,
-        })
-    }
-
-    /// Returns its type and ID.
-    pub(super) fn key(&self) -> (&'static str, String) {
-        (self.r#type, self.id.clone())
-    }
-
-    /// Returns the attributes of an event: the name, and the values that differ from `before`.
-    pub(super) fn attributes(&self, before: Option<&Observed>) -> BTreeMap<&'static str, String> {
-        let mut attributes = name(self.r#type, self.name.clone());
-        let Some(before) = before else {
-            return attributes;
         };
-        for (value, new) in &self.values {
-            let old = before.values.get(value);
-            if old == Some(new) {
-                continue;
-            }
-            let (old_name, new_name) = value.attributes();
-            attributes.extend(old.map(|old| (old_name, old.clone())));
-            attributes.insert(new_name, new.clone());
-        }
-        attributes
+        Some(Observed { name, values })
     }
 }
 
-/// Returns the attributes that all events of a type have.
-fn name(r#type: &'static str, name: String) -> BTreeMap<&'static str, String> {
-    let mut attributes = BTreeMap::from([("name", name)]);
-    if r#type == "network" {
+/// Converts a change; `None` if Docker has no events for its kind of object.
+pub(super) fn event(change: Change<Observed>) -> Option<Event> {
+    let Change { key, at, step, .. } = change;
+    if !TYPES.contains(&key.kind) {
+        return None;
+    }
+    let (action, name, mut attributes) = match step {
+        Step::Put { old: None, new, .. } => (Action::Create, new.name, BTreeMap::new()),
+        Step::Put { old: Some(old), new, .. } => {
+            let attributes = differences(&old, &new);
+            (Action::Update, new.name, attributes)
+        }
+        Step::Removed { name, .. } => (Action::Remove, name, BTreeMap::new()),
+    };
+    attributes.insert("name", name);
+    if key.kind == "network" {
         attributes.insert("type", "overlay".to_owned());
     }
-    attributes
+    Some(Event::new(key.kind, key.id, action, attributes, at.as_millis()))
 }
 
-/// Returns the type, ID and attributes of a removed object.
-pub(super) fn removed(
-    deleted: wire::WatchDeleted,
-) -> Option<(&'static str, String, BTreeMap<&'static str, String>)> {
-    use object_key::Kind as Key;
-    let (r#type, id) = match deleted.key?.kind? {
-        Key::Node(id) => ("node", id),
-        Key::Network(id) => ("network", id),
-        Key::Service(id) => ("service", id),
-        Key::Secret(id) => ("secret", id),
-        Key::Config(id) => ("config", id),
-        Key::Cluster(_)
-        | Key::Task(_)
-        | Key::KeyRing(_)
-        | Key::User(_)
-        | Key::JoinToken(_)
-        | Key::Image(_)
-        | Key::BackupTarget(_)
-        | Key::BackupRepository(_)
-        | Key::Release(_)
-        | Key::VolumeJob(_)
-        | Key::Volume(_) => {
-            return None;
+/// Returns the attributes for the values that have changed.
+fn differences(before: &Observed, after: &Observed) -> BTreeMap<&'static str, String> {
+    let mut attributes = BTreeMap::new();
+    for (value, new) in &after.values {
+        let old = before.values.get(value);
+        if old == Some(new) {
+            continue;
         }
-    };
-    Some((r#type, id, name(r#type, deleted.name)))
+        let (old_name, new_name) = value.attributes();
+        attributes.extend(old.map(|old| (old_name, old.clone())));
+        attributes.insert(new_name, new.clone());
+    }
+    attributes
 }
 
 fn node_values(node: &wire::Node) -> BTreeMap<Value, String> {
@@ -176,4 +145,72 @@ fn service_values(service: &wire::Service) -> BTreeMap<Value, String> {
         (Value::UpdateState, update.map(str::to_owned)),
     ];
     values.into_iter().filter_map(|(value, text)| Some((value, text?))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use weft_client::watch::{Tracker, Update};
+    use weft_proto::wire::watch_step::Kind as StepKind;
+
+    fn service(replicas: u32) -> wire::Object {
+        let service = wire::Service {
+            id: "s1".to_owned(),
+            spec: Some(wire::ServiceSpec {
+                name: "web".to_owned(),
+                replicated: Some(wire::ReplicatedMode { replicas }),
+                ..wire::ServiceSpec::default()
+            }),
+            ..wire::Service::default()
+        };
+        let kind = wire::object::Kind::Service(service);
+        wire::Object { kind: Some(kind) }
+    }
+
+    fn put(object: wire::Object, before: Option<wire::Object>) -> wire::WatchStep {
+        wire::WatchStep { kind: Some(StepKind::Put(object)), before }
+    }
+
+    fn told(tracker: &mut Tracker<Observed>, step: wire::WatchStep) -> String {
+        let revision = tracker.revision() + 1;
+        let change = wire::WatchChange { revision, steps: vec![step], ..Default::default() };
+        let kind = Some(wire::watch_event::Kind::Change(change));
+        let Ok(Update::Changes(changes)) = tracker.take(wire::WatchEvent { kind }) else {
+            panic!("no changes");
+        };
+        changes.into_iter().filter_map(event).map(|event| event.line()).collect()
+    }
+
+    #[test]
+    fn a_service_is_created_scaled_and_removed() {
+        let mut tracker = Tracker::new(0);
+        let created = told(&mut tracker, put(service(1), None));
+        assert!(created.contains(r#""Action":"create""#), "{created}");
+        assert!(created.contains(r#""Attributes":{"name":"web"}"#), "{created}");
+        let scaled = told(&mut tracker, put(service(3), None));
+        assert!(scaled.contains(r#""Action":"update""#), "{scaled}");
+        assert!(scaled.contains(r#""replicas.new":"3","replicas.old":"1""#), "{scaled}");
+        let key = wire::object_key::Kind::Service("s1".to_owned());
+        let deleted = StepKind::Deleted(wire::WatchDeleted {
+            key: Some(wire::ObjectKey { kind: Some(key) }),
+            name: "web".to_owned(),
+        });
+        let removed = wire::WatchStep { kind: Some(deleted), before: None };
+        let removed = told(&mut tracker, removed);
+        assert!(removed.contains(r#""Action":"remove""#), "{removed}");
+    }
+
+    #[test]
+    fn the_first_change_that_a_client_sees_is_compared_with_the_object_before_it() {
+        let step = put(service(3), Some(service(2)));
+        let scaled = told(&mut Tracker::new(0), step);
+        assert!(scaled.contains(r#""replicas.new":"3","replicas.old":"2""#), "{scaled}");
+    }
+
+    #[test]
+    fn tasks_have_no_events_in_docker() {
+        let kind = wire::object::Kind::Task(wire::Task::default());
+        let task = wire::Object { kind: Some(kind) };
+        assert_eq!(told(&mut Tracker::new(0), put(task, None)), "");
+    }
 }
