@@ -5,13 +5,12 @@
 
 use serde::Serialize;
 use std::collections::{BTreeMap, VecDeque};
+use weft_client::watch::{Change, Gap, Kept, Step, Tracker, Update};
 use weft_proto::task_state::TaskState;
+use weft_proto::time::Timestamp;
 use weft_proto::wire;
 use weft_proto::wire::ObjectKind;
 use weft_proto::wire::object::Kind;
-use weft_proto::wire::object_key::Kind as KeyKind;
-use weft_proto::wire::watch_event::Kind as WatchKind;
-use weft_proto::wire::watch_step::Kind as Step;
 
 /// Kinds of objects that have events.
 pub(crate) const KINDS: [ObjectKind; 8] = [
@@ -46,44 +45,46 @@ pub(crate) struct Event {
     pub(crate) bad: bool,
 }
 
-/// Kind and ID.
-type Key = (&'static str, String);
 /// The compared attributes, as name and value. The name may be empty.
 type Attributes = Vec<(&'static str, String)>;
 
-/// Turns a watch stream into events, across reconnects.
-#[derive(Debug, Default)]
-pub(crate) struct Tracker {
-    revision: u64,
-    known: BTreeMap<Key, Attributes>,
+/// Collects what a page has yet to be told about the watch.
+#[derive(Debug)]
+pub(crate) struct News {
+    pub(crate) tracker: Tracker<Observed>,
     events: VecDeque<Event>,
+    /// The last revision that changed each kind of object.
+    changed: BTreeMap<&'static str, u64>,
+    /// Changes were lost, so the page needs everything again.
+    pub(crate) has_missed: bool,
 }
 
 /// The parts of an object that events need.
-struct Observed {
-    key: Key,
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Observed {
     name: String,
     node: String,
     attributes: Attributes,
-    is_new: bool,
     bad: bool,
 }
 
 impl Observed {
-    fn new(key: Key, meta: Option<wire::Meta>, name: String) -> Self {
-        let meta = meta.unwrap_or_default();
-        let is_new = meta.created_at_ms == meta.updated_at_ms;
-        Observed { key, name, node: String::new(), attributes: Vec::new(), is_new, bad: false }
+    fn named(name: String) -> Self {
+        Observed { name, ..Observed::default() }
     }
 }
 
-impl Tracker {
-    /// Returns the revision up to which all changes were processed.
-    pub(crate) fn revision(&self) -> u64 {
-        self.revision
+impl News {
+    pub(crate) fn new() -> Self {
+        News {
+            tracker: Tracker::new(0),
+            events: VecDeque::new(),
+            changed: BTreeMap::new(),
+            has_missed: false,
+        }
     }
 
-    /// Reports whether there are new events since [`Tracker::take_events`].
+    /// Reports whether there are new events since [`News::take_events`].
     pub(crate) fn has_events(&self) -> bool {
         !self.events.is_empty()
     }
@@ -93,67 +94,56 @@ impl Tracker {
         std::mem::take(&mut self.events).into()
     }
 
-    /// Processes the next message of the stream.
-    pub(crate) fn follow(&mut self, event: wire::WatchEvent) {
-        match event.kind {
-            Some(WatchKind::Snapshot(batch)) => {
-                let seen = batch.objects.into_iter().filter_map(observe);
-                self.known.extend(seen.map(|seen| (seen.key, seen.attributes)));
-                if batch.last {
-                    self.revision = batch.revision;
-                }
-            }
-            Some(WatchKind::Change(change)) => {
-                self.revision = self.revision.max(change.revision);
-                for step in change.steps {
-                    let event = self.step(step).map(|event| Event {
-                        revision: change.revision,
-                        at: change.at_ms,
-                        ..event
-                    });
-                    if self.events.len() >= MAX_EVENTS {
-                        self.events.pop_front();
-                    }
-                    self.events.extend(event);
-                }
-            }
-            Some(WatchKind::Progress(progress)) => {
-                self.revision = self.revision.max(progress.revision);
-            }
-            // A snapshot follows.
-            Some(WatchKind::Resync(_)) | None => {}
-        }
+    /// Returns the kinds of objects that have changed since the last call, and after `revision`.
+    pub(crate) fn take_changed(&mut self, revision: u64) -> Vec<&'static str> {
+        let changed = std::mem::take(&mut self.changed).into_iter();
+        changed.filter(|(_, last)| *last > revision).map(|(kind, _)| kind).collect()
     }
 
-    fn step(&mut self, step: wire::WatchStep) -> Option<Event> {
-        if let Some(before) = step.before.and_then(observe) {
-            self.known.entry(before.key).or_insert(before.attributes);
-        }
-        match step.kind? {
-            Step::Put(object) => {
-                let seen = observe(object)?;
-                let old = self.known.insert(seen.key.clone(), seen.attributes.clone());
-                let text = match &old {
-                    None if seen.is_new && seen.key.0 != "task" => "created".to_owned(),
-                    old => changed(old.as_deref(), &seen.attributes),
-                };
-                (!text.is_empty()).then(|| event(seen.key, seen.name, seen.node, text, seen.bad))
+    /// Processes the next message of the stream.
+    pub(crate) fn follow(&mut self, message: wire::WatchEvent, now: Timestamp) -> Result<(), Gap> {
+        match self.tracker.take(message)? {
+            Update::Changes(changes) => {
+                for change in changes {
+                    self.changed.insert(change.key.kind, change.revision);
+                    self.events.extend(event(change));
+                }
             }
-            Step::Deleted(deleted) => {
-                let key = removed(deleted.key?)?;
-                self.known.remove(&key);
-                // Removing a task only trims the history of its slot.
-                let is_reported = key.0 != "task";
-                let text = "removed".to_owned();
-                is_reported.then(|| event(key, deleted.name, String::new(), text, false))
+            Update::Missed { since, .. } => {
+                self.has_missed = true;
+                self.events.push_back(Event {
+                    revision: since,
+                    at: now.as_millis(),
+                    kind: "cluster",
+                    id: String::new(),
+                    name: String::new(),
+                    node: String::new(),
+                    text: "earlier events may be missing".to_owned(),
+                    bad: false,
+                });
             }
         }
+        self.events.drain(..self.events.len().saturating_sub(MAX_EVENTS));
+        Ok(())
     }
 }
 
-fn event(key: Key, name: String, node: String, text: String, bad: bool) -> Event {
-    let (kind, id) = key;
-    Event { revision: 0, at: 0, kind, id, name, node, text, bad }
+/// Converts a change, if it is worth an event.
+fn event(change: Change<Observed>) -> Option<Event> {
+    let Change { revision, at, key, step } = change;
+    let is_task = key.kind == "task";
+    let (text, seen) = match step {
+        Step::Put { new, is_created: true, .. } if !is_task => ("created".to_owned(), new),
+        Step::Put { old, new, .. } => {
+            (changed(old.as_ref().map(|old| old.attributes.as_slice()), &new.attributes), new)
+        }
+        // Removing a task only trims the history of its slot.
+        Step::Removed { .. } if is_task => return None,
+        Step::Removed { name, .. } => ("removed".to_owned(), Observed::named(name)),
+    };
+    let Observed { name, node, bad, .. } = seen;
+    let (at, kind, id) = (at.as_millis(), key.kind, key.id);
+    (!text.is_empty()).then_some(Event { revision, at, kind, id, name, node, text, bad })
 }
 
 /// Describes the changed attributes; empty if there are none. Without an old version, only unnamed
@@ -177,13 +167,18 @@ fn shown(value: &str) -> &str {
     if value.is_empty() { "none" } else { value }
 }
 
-fn observe(object: wire::Object) -> Option<Observed> {
-    Some(match object.kind? {
+impl Kept for Observed {
+    fn keep(object: Kind) -> Option<Self> {
+        observe(object)
+    }
+}
+
+fn observe(object: Kind) -> Option<Observed> {
+    Some(match object {
         Kind::Task(task) => {
             let (text, bad) = task_text(&task);
             let name = format!("{}.{}", task.service_name, task.slot);
-            let seen = Observed::new(("task", task.id), task.meta, name);
-            Observed { node: task.node_id, attributes: vec![("", text)], bad, ..seen }
+            Observed { name, node: task.node_id, attributes: vec![("", text)], bad }
         }
         Kind::Node(node) => {
             let spec = node.spec.unwrap_or_default();
@@ -195,33 +190,28 @@ fn observe(object: wire::Object) -> Option<Observed> {
                 ("role", enum_word(spec.role().as_str_name())),
             ];
             let name = node.description.unwrap_or_default().hostname;
-            let seen = Observed::new(("node", node.id), node.meta, name);
-            Observed { attributes, bad: state == wire::NodeState::Down, ..seen }
+            Observed { attributes, bad: state == wire::NodeState::Down, ..Observed::named(name) }
         }
         Kind::Service(service) => {
             let bad = service.update.as_ref().is_some_and(|update| {
                 use wire::update_status::State;
                 matches!(update.state(), State::Paused | State::RollbackPaused)
             });
-            let name = service.spec.clone().unwrap_or_default().name;
-            let seen = Observed::new(("service", service.id.clone()), service.meta, name);
-            Observed { attributes: service_attributes(service), bad, ..seen }
+            let name = service.spec.as_ref().map(|spec| spec.name.clone()).unwrap_or_default();
+            Observed { attributes: service_attributes(service), bad, ..Observed::named(name) }
         }
-        Kind::Network(network) => {
-            let name = network.spec.unwrap_or_default().name;
-            Observed::new(("network", network.id), network.meta, name)
-        }
-        Kind::Volume(volume) => {
-            let name = volume.spec.unwrap_or_default().name;
-            Observed::new(("volume", volume.id), volume.meta, name)
-        }
+        Kind::Network(network) => Observed::named(network.spec.unwrap_or_default().name),
+        Kind::Volume(volume) => Observed::named(volume.spec.unwrap_or_default().name),
         Kind::User(user) => {
-            let role = enum_word(user.role().as_str_name());
-            let seen = Observed::new(("user", user.id), user.meta, user.name);
-            Observed { attributes: vec![("role", role), ("stack", user.stack)], ..seen }
+            let attributes =
+                vec![("role", enum_word(user.role().as_str_name())), ("stack", user.stack)];
+            Observed { attributes, ..Observed::named(user.name) }
         }
-        Kind::Secret(secret) => observe_versions("secret", secret),
-        Kind::Config(config) => observe_versions("config", config),
+        Kind::Secret(file) | Kind::Config(file) => {
+            let version = file.versions.iter().map(|it| it.number).max().unwrap_or_default();
+            let attributes = vec![("version", version.to_string())];
+            Observed { attributes, ..Observed::named(file.spec.unwrap_or_default().name) }
+        }
         Kind::Cluster(_)
         | Kind::KeyRing(_)
         | Kind::JoinToken(_)
@@ -231,12 +221,6 @@ fn observe(object: wire::Object) -> Option<Observed> {
         | Kind::Release(_)
         | Kind::VolumeJob(_) => return None,
     })
-}
-
-fn observe_versions(kind: &'static str, object: wire::Material) -> Observed {
-    let version = object.versions.iter().map(|version| version.number).max().unwrap_or_default();
-    let seen = Observed::new((kind, object.id), object.meta, object.spec.unwrap_or_default().name);
-    Observed { attributes: vec![("version", version.to_string())], ..seen }
 }
 
 /// Returns the last word of a protobuf enum name: `drain` for `AVAILABILITY_DRAIN`.
@@ -300,40 +284,23 @@ fn service_attributes(service: wire::Service) -> Attributes {
     ]
 }
 
-fn removed(key: wire::ObjectKey) -> Option<Key> {
-    Some(match key.kind? {
-        KeyKind::Node(id) => ("node", id),
-        KeyKind::Network(id) => ("network", id),
-        KeyKind::Service(id) => ("service", id),
-        KeyKind::Task(id) => ("task", id),
-        KeyKind::Secret(id) => ("secret", id),
-        KeyKind::Config(id) => ("config", id),
-        KeyKind::Volume(id) => ("volume", id),
-        KeyKind::User(id) => ("user", id),
-        KeyKind::Cluster(_)
-        | KeyKind::KeyRing(_)
-        | KeyKind::JoinToken(_)
-        | KeyKind::Image(_)
-        | KeyKind::BackupTarget(_)
-        | KeyKind::BackupRepository(_)
-        | KeyKind::Release(_)
-        | KeyKind::VolumeJob(_) => {
-            return None;
-        }
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use weft_proto::wire::watch_event::Kind as WatchKind;
+    use weft_proto::wire::watch_step::Kind as StepKind;
 
-    fn change(revision: u64, before: Option<Kind>, after: Kind) -> wire::WatchEvent {
+    fn change(news: &mut News, before: Option<Kind>, after: Kind) {
+        let revision = news.tracker.revision() + 1;
         let object = |kind| wire::Object { kind: Some(kind) };
-        let step =
-            wire::WatchStep { kind: Some(Step::Put(object(after))), before: before.map(object) };
+        let step = wire::WatchStep {
+            kind: Some(StepKind::Put(object(after))),
+            before: before.map(object),
+        };
         let change =
             wire::WatchChange { revision, previous: revision - 1, at_ms: 5, steps: vec![step] };
-        wire::WatchEvent { kind: Some(WatchKind::Change(change)) }
+        let message = wire::WatchEvent { kind: Some(WatchKind::Change(change)) };
+        news.follow(message, Timestamp::default()).unwrap();
     }
 
     fn task(state: TaskState, error: &str) -> Kind {
@@ -363,8 +330,8 @@ mod tests {
         })
     }
 
-    fn told(tracker: &mut Tracker) -> Vec<String> {
-        let events = tracker.take_events().into_iter();
+    fn told(news: &mut News) -> Vec<String> {
+        let events = news.take_events().into_iter();
         let line = |event: Event| {
             let mark = if event.bad { "!" } else { "" };
             format!("{mark}{} {} {}", event.kind, event.name, event.text)
@@ -374,28 +341,28 @@ mod tests {
 
     #[test]
     fn outcomes_are_reported_but_intermediate_states_are_not() {
-        let mut tracker = Tracker::default();
-        for (revision, state) in [(1, TaskState::Pending), (2, TaskState::Starting)] {
-            tracker.follow(change(revision, None, task(state, "")));
+        let mut news = News::new();
+        for state in [TaskState::Pending, TaskState::Starting] {
+            change(&mut news, None, task(state, ""));
         }
-        assert!(!tracker.has_events());
-        tracker.follow(change(3, None, task(TaskState::Running, "")));
-        tracker.follow(change(4, None, task(TaskState::Running, "")));
-        tracker.follow(change(5, None, task(TaskState::Failed, "out of memory")));
-        assert_eq!(told(&mut tracker), ["task web.1 running", "!task web.1 failed: out of memory"]);
-        assert_eq!(tracker.revision(), 5);
+        assert!(!news.has_events());
+        change(&mut news, None, task(TaskState::Running, ""));
+        change(&mut news, None, task(TaskState::Running, ""));
+        change(&mut news, None, task(TaskState::Failed, "out of memory"));
+        assert_eq!(told(&mut news), ["task web.1 running", "!task web.1 failed: out of memory"]);
+        assert_eq!(news.tracker.revision(), 5);
     }
 
     #[test]
     fn a_change_is_reported_with_the_previous_value() {
-        let mut tracker = Tracker::default();
-        tracker.follow(change(1, None, service(2, 9)));
-        tracker.follow(change(2, None, service(3, 1)));
+        let mut news = News::new();
+        change(&mut news, None, service(2, 9));
+        change(&mut news, None, service(3, 1));
         // No change that matters to users.
-        tracker.follow(change(3, None, service(3, 1)));
-        let mut other = Tracker::default();
-        other.follow(change(4, Some(service(3, 1)), service(0, 1)));
-        assert_eq!(told(&mut tracker), ["service web created", "service web replicas 2 → 3"]);
+        change(&mut news, None, service(3, 1));
+        let mut other = News::new();
+        change(&mut other, Some(service(3, 1)), service(0, 1));
+        assert_eq!(told(&mut news), ["service web created", "service web replicas 2 → 3"]);
         assert_eq!(told(&mut other), ["service web replicas 3 → 0"]);
     }
 
@@ -412,11 +379,11 @@ mod tests {
             Kind::User(wire::User::default()),
             Kind::Cluster(wire::Cluster::default()),
         ];
-        let mut tracker = Tracker::default();
+        let mut news = News::new();
         for kind in kinds {
-            tracker.follow(change(1, None, kind));
+            change(&mut news, None, kind);
         }
-        let found: Vec<&str> = tracker.take_events().iter().map(|event| event.kind).collect();
+        let found: Vec<&str> = news.take_events().iter().map(|event| event.kind).collect();
         assert_eq!(
             found,
             ["node", "network", "service", "task", "secret", "config", "volume", "user"]
@@ -426,12 +393,14 @@ mod tests {
 
     #[test]
     fn only_the_latest_events_are_kept() {
-        let mut tracker = Tracker::default();
+        let mut news = News::new();
         for revision in 1..=(MAX_EVENTS as u64 + 7) {
             let replicas = u32::try_from(revision).unwrap();
-            tracker.follow(change(revision, None, service(replicas, 1)));
+            change(&mut news, None, service(replicas, 1));
         }
-        let events = tracker.take_events();
+        // A change without an event pushes none out.
+        change(&mut news, None, task(TaskState::Pending, ""));
+        let events = news.take_events();
         assert_eq!(events.len(), MAX_EVENTS);
         assert_eq!(events.last().unwrap().revision, MAX_EVENTS as u64 + 7);
     }

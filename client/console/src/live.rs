@@ -8,7 +8,7 @@
 use crate::cluster::Cluster;
 use crate::diff::{Changes, changes};
 use crate::error::ApiError;
-use crate::event::{Event, KINDS, Tracker};
+use crate::event::{Event, KINDS, News};
 use crate::json;
 use crate::lists::Lists;
 use crate::overview::{Managers, Overview};
@@ -59,7 +59,8 @@ async fn live(State(console): State<Console>, user: User, transport: Transport) 
         clock: console.clock(),
         page,
         shown: None,
-        tracker: Tracker::default(),
+        snapshot_revision: 0,
+        news: News::new(),
     };
     tokio::spawn(async move {
         tokio::select! {
@@ -97,6 +98,9 @@ struct Message<'a> {
     networks: Option<Changes<NetworkRow>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     events: Vec<Event>,
+    /// Kinds of objects that have changed. The page fetches what it shows of them again.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    changed: Vec<&'static str>,
     /// Why the cluster is unavailable.
     #[serde(skip_serializing_if = "Option::is_none")]
     trouble: Option<&'a str>,
@@ -145,7 +149,9 @@ struct Feed {
     page: mpsc::Sender<Bytes>,
     /// What the page has; `None` before the first snapshot.
     shown: Option<Overview>,
-    tracker: Tracker,
+    /// Revision of the last snapshot, after which the page has fetched everything anew.
+    snapshot_revision: u64,
+    news: News,
 }
 
 impl Feed {
@@ -158,6 +164,7 @@ impl Feed {
                 Err(Interrupted::Cluster(error)) => error,
             };
             self.cluster.disconnect().await;
+            self.news.tracker.interrupted();
             let message = Message { trouble: Some(&error.message), ..Message::default() };
             if self.send(message).await.is_err() {
                 return;
@@ -177,35 +184,55 @@ impl Feed {
         let mut next = Instant::now();
         let mut poll = interval(POLL_INTERVAL);
         poll.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        // The lists have just been read.
+        poll.reset();
         loop {
-            let is_behind = self.tracker.revision() > lists.revision();
+            let revision = self.news.tracker.confirmed_revision();
+            let is_behind =
+                revision.is_some_and(|it| it > lists.revision() || self.news.has_missed);
+            // After missed changes, the events wait for the snapshot that follows.
+            let is_due = is_behind || (self.news.has_events() && !self.news.has_missed);
             tokio::select! {
-                            event = changes.message() => {
-                                let ended = || Status::unavailable("the manager closed the stream");
-                                self.tracker.follow(event?.ok_or_else(ended)?);
-                            }
-                            () = sleep_until(next), if is_behind || self.tracker.has_events() => {
-                                let started = Instant::now();
-                                if is_behind {
-                                    let read = Lists::read(control.clone(), self.tracker.revision(), Some(lists)); lists = within(READ_TIMEOUT, read).await?;
-                                }
-                                self.show(&lists).await?;
-                                next = Instant::now() + MIN_INTERVAL.max(started.elapsed() * 4);
-                            }
-                            _ = poll.tick() => {
-                                within(POLL_TIMEOUT, lists.refresh(control.clone())).await?; self.show(&lists).await?;
-            // In a large cluster, that may have taken the whole interval.
-            poll.reset();
-                            }
-                        }
+                message = changes.message() => self.take(message?)?,
+                () = sleep_until(next), if is_due => {
+                    let started = Instant::now();
+                    if is_behind {
+                        lists = self.read_again(control.clone(), lists).await?;
+                    }
+                    self.show(&lists).await?;
+                    next = Instant::now() + MIN_INTERVAL.max(started.elapsed() * 4);
+                }
+                _ = poll.tick() => {
+                    within(POLL_TIMEOUT, lists.refresh(control.clone())).await?;
+                    self.show(&lists).await?;
+                    // In a large cluster, that may have taken the whole interval.
+                    poll.reset();
+                }
+            }
         }
+    }
+
+    /// Processes a message of the watch. An error makes it resume on a new connection.
+    fn take(&mut self, message: Option<wire::WatchEvent>) -> Result<(), Status> {
+        let message =
+            message.ok_or_else(|| Status::unavailable("the manager closed the stream"))?;
+        let followed = self.news.follow(message, self.clock.timestamp());
+        followed.map_err(|gap| Status::unavailable(gap.to_string()))
+    }
+
+    /// Reads the lists at the revision of the watch. After missed changes, the page starts over.
+    async fn read_again(&mut self, control: Control, lists: Lists) -> Result<Lists, Status> {
+        if std::mem::take(&mut self.news.has_missed) {
+            self.shown = None;
+        }
+        within(READ_TIMEOUT, Lists::read(control, self.news.tracker.revision(), Some(lists))).await
     }
 
     /// Resumes the watch where the last connection ended. The first watch starts in the recent
     /// past.
     async fn watch(&self, mut control: Control) -> Result<Streaming<wire::WatchEvent>, Status> {
         let request = wire::WatchRequest {
-            since_revision: self.tracker.revision(),
+            since_revision: self.news.tracker.revision(),
             since_ms: self.clock.timestamp().before(EVENT_HISTORY).as_millis(),
             kinds: KINDS.map(i32::from).to_vec(),
             ..wire::WatchRequest::default()
@@ -218,6 +245,9 @@ impl Feed {
         let new = Overview::new(lists, self.clock.timestamp());
         let old = self.shown.take();
         let is_first = old.is_none();
+        if is_first {
+            self.snapshot_revision = lists.revision();
+        }
         let has = |same: fn(&Overview, &Overview) -> bool| {
             old.as_ref().is_some_and(|old| same(old, &new))
         };
@@ -238,7 +268,8 @@ impl Feed {
             services: changes(services, &new.services),
             tasks: changes(tasks, &new.tasks),
             networks: changes(networks, &new.networks),
-            events: self.tracker.take_events(),
+            events: self.news.take_events(),
+            changed: self.news.take_changed(self.snapshot_revision),
             ..Message::default()
         };
         self.send(message).await?;
