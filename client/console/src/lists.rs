@@ -1,6 +1,7 @@
 //! Reads from one manager the lists that the whole page is derived from.
 
 use crate::task_list::TaskList;
+use futures::FutureExt;
 use tonic::Status;
 use weft_client::{Control, stale_read};
 use weft_proto::wire;
@@ -34,7 +35,7 @@ impl Lists {
         let services = control.list_services(request).await?.into_inner();
         let is_limited = !services.stack.is_empty();
         let (for_tasks, mut for_networks) = (control.clone(), control.clone());
-        let problems = problems(control.clone()).await;
+        let problems = problems(control.clone()).map(Ok::<_, Status>);
         let nodes =
             async { if is_limited { Ok(None) } else { nodes(control, revision).await.map(Some) } };
         let tasks = earlier.map(|it| it.tasks).unwrap_or_default().updated(for_tasks, revision);
@@ -42,7 +43,8 @@ impl Lists {
             read,
             ..wire::ListNetworksRequest::default()
         });
-        let (nodes, tasks, networks) = futures::try_join!(nodes, tasks, networks)?;
+        let (nodes, tasks, networks, problems) =
+            futures::try_join!(nodes, tasks, networks, problems)?;
         Ok(Lists { nodes, services, tasks, networks: networks.into_inner(), problems })
     }
 
