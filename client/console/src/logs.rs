@@ -53,7 +53,7 @@ struct Line {
     /// A message from Weft, not from the task.
     #[serde(skip_serializing_if = "String::is_empty")]
     note: String,
-    /// `missing`, `replaced`, `past-end`, or `error` if the stream has failed.
+    /// `missing`, `back`, `replaced`, `past-end`, or `error` if the stream has failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     mark: Option<&'static str>,
 }
@@ -62,7 +62,8 @@ impl From<Result<wire::LogLine, Status>> for Line {
     fn from(line: Result<wire::LogLine, Status>) -> Self {
         let mark = match line.as_ref().map(wire::LogLine::mark) {
             Ok(wire::LogMark::Unspecified) => None,
-            Ok(wire::LogMark::Missing) => Some("missing"),
+            Ok(wire::LogMark::Missing | wire::LogMark::Unreached) => Some("missing"),
+            Ok(wire::LogMark::Back) => Some("back"),
             Ok(wire::LogMark::Replaced) => Some("replaced"),
             Ok(wire::LogMark::PastEnd) => Some("past-end"),
             Err(_) => Some("error"),
@@ -71,6 +72,7 @@ impl From<Result<wire::LogLine, Status>> for Line {
             note: format!("the logs ended: {}", status.message()),
             ..wire::LogLine::default()
         });
+        let is_back = line.mark() == wire::LogMark::Back;
         Line {
             task: line.task_name,
             task_id: line.task_id,
@@ -78,7 +80,8 @@ impl From<Result<wire::LogLine, Status>> for Line {
             at: line.at_ms,
             err: line.stderr,
             text: String::from_utf8_lossy(&line.line).trim_end_matches('\n').to_owned(),
-            note: line.note,
+            // The page withdraws its warning about the node, and shows nothing in its place.
+            note: if is_back { String::new() } else { line.note },
             mark,
         }
     }

@@ -138,6 +138,7 @@ impl LogBroker {
             since_ms: request.since_ms,
             until_ms: request.until_ms,
             selection: request.selection.unwrap_or_default(),
+            node: None,
         };
         let view = self.store.view();
         let (mut claims, mut streams) = (Vec::new(), Vec::new());

@@ -7,7 +7,7 @@ use crate::agents::logs::{LogBroker, LogLines, LogQuery, LogSource, note};
 use futures::future::ready;
 use futures::{FutureExt, StreamExt, stream};
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -57,7 +57,7 @@ impl LogSource for ClusterLogs {
         let mut streams: Vec<LogLines> = Vec::new();
         let mut unclaimed = by_node(&view, &query.tasks);
         if query.asks_all_nodes() {
-            for node in view.nodes() {
+            for node in view.nodes().filter(|it| query.node.is_none_or(|only| only == it.id)) {
                 unclaimed.entry(node.id).or_default();
             }
         }
@@ -83,7 +83,7 @@ impl LogSource for ClusterLogs {
             if peers.is_empty() {
                 search.over.cancel();
             }
-            for (manager, channel) in peers {
+            for (_, channel) in peers {
                 let request = wire::RelayLogsRequest {
                     task_ids: wanted.clone(),
                     follow: query.follow,
@@ -94,7 +94,7 @@ impl LogSource for ClusterLogs {
                     selection: Some(query.selection.clone()),
                     node_ids: nodes.clone(),
                 };
-                streams.push(relayed(Arc::clone(&search), manager, channel, request));
+                streams.push(relayed(Arc::clone(&search), channel, request));
             }
             streams.push(unreadable(search));
         }
@@ -103,12 +103,7 @@ impl LogSource for ClusterLogs {
 }
 
 /// Streams the lines that another manager relays, without its claims.
-fn relayed(
-    search: Arc<Search>,
-    manager: NodeId,
-    channel: Channel,
-    request: wire::RelayLogsRequest,
-) -> LogLines {
+fn relayed(search: Arc<Search>, channel: Channel, request: wire::RelayLogsRequest) -> LogLines {
     let heard = Arc::clone(&search);
     let call = async move {
         let mut client = PeerClient::new(channel);
@@ -119,16 +114,16 @@ fn relayed(
             Ok(Err(_)) | Err(_) => stream::empty().boxed(),
         }
     };
-    let lines = call.flatten_stream().filter_map(move |line| {
-        ready(match line {
+    let mut nodes = BTreeSet::<NodeId>::new();
+    let lines = call.flatten_stream().flat_map(move |line| {
+        stream::iter(match line {
             Ok(line) if is_claim(&line) => {
-                heard.claimed(&line.task_id);
-                None
+                nodes.extend(heard.claimed(&line.task_id));
+                Vec::new()
             }
-            Ok(line) => Some(line),
+            Ok(line) => vec![line],
             Err(status) => {
-                let text = format!("a manager stopped relaying logs: {}", status.message());
-                Some(wire::LogLine { mark: wire::LogMark::Missing.into(), ..note(manager, text) })
+                nodes.iter().map(|node| heard.interrupted(*node, status.message())).collect()
             }
         })
     });
@@ -155,16 +150,26 @@ fn is_claim(line: &wire::LogLine) -> bool {
 }
 
 impl Search {
-    fn claimed(&self, id: &str) {
+    /// Returns the node that a manager has claimed.
+    fn claimed(&self, id: &str) -> Option<NodeId> {
         let mut unclaimed = self.unclaimed.lock();
         // The ID is that of a task, or of a node.
         let of_task = id.parse().ok().and_then(|task| self.view.task(task)?.node);
-        if let Some(node) = of_task.or_else(|| id.parse().ok()) {
+        let node = of_task.or_else(|| id.parse().ok());
+        if let Some(node) = node {
             unclaimed.remove(&node);
         }
         if unclaimed.is_empty() {
             self.over.cancel();
         }
+        node
+    }
+
+    /// Builds the note for a node whose manager was lost. A follower then looks for that node again.
+    fn interrupted(&self, node: NodeId, reason: &str) -> wire::LogLine {
+        let host = Gap::new(&self.view, node, &[], &self.query).host;
+        let text = format!("a manager stopped relaying the logs of node {host}: {reason}");
+        wire::LogLine { mark: wire::LogMark::Missing.into(), ..note(node, text) }
     }
 
     fn answered(&self) {

@@ -32,7 +32,9 @@ impl Gap {
     pub(super) fn because(&self, reason: &str) -> Option<wire::LogLine> {
         if self.tasks.is_empty() {
             let text = format!("{reason}: it may have logs of removed tasks");
-            return self.wants_marks.then(|| note(self.node, text));
+            let line =
+                wire::LogLine { mark: wire::LogMark::Unreached.into(), ..note(self.node, text) };
+            return self.wants_marks.then_some(line);
         }
         let names = self.tasks.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
         let line = note(self.node, format!("{reason}: logs of {names} cannot be read"));

@@ -5,6 +5,7 @@ mod cluster;
 mod follow;
 mod gap;
 mod subscription;
+mod unread;
 
 #[cfg(test)]
 mod tests;
@@ -17,7 +18,7 @@ use futures::{Stream, StreamExt};
 use std::pin::Pin;
 use std::time::Duration;
 use weft_proto::log_order::{in_order, past_first, without_past_end};
-use weft_proto::{TaskId, wire};
+use weft_proto::{NodeId, TaskId, wire};
 
 /// How long a new line waits for earlier lines from other nodes.
 const FOLLOW_DELAY: Duration = Duration::from_millis(200);
@@ -48,6 +49,8 @@ pub struct LogQuery {
     pub until_ms: i64,
     /// Removed tasks to read, and the pattern.
     pub selection: wire::LogSelection,
+    /// Look for removed tasks only on this node, instead of on all.
+    pub node: Option<NodeId>,
 }
 
 impl LogQuery {

@@ -50,6 +50,7 @@ pub(in crate::api) async fn query(
         since_ms: request.since_ms,
         until_ms: request.until_ms,
         selection: wire::LogSelection { grep: request.grep.clone(), ..selection },
+        node: None,
     };
     Ok((followed, query))
 }

@@ -42,6 +42,7 @@ async fn the_logs_of_a_service_are_those_of_its_tasks_that_had_a_node() {
     assert!(lines.iter().all(Result::is_ok), "{lines:?}");
     let requested = harness.logs.0.lock().pop().unwrap();
     let expected = LogQuery {
+        node: None,
         tasks: vec![task_id(1), task_id(2)],
         follow: true,
         tail: 10,

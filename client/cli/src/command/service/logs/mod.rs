@@ -203,7 +203,10 @@ async fn show(
             wire::LogMark::Replaced if args.raw || args.grep.is_some() || of_run.is_some() => {
                 continue;
             }
-            wire::LogMark::Replaced | wire::LogMark::Unspecified => {}
+            wire::LogMark::Replaced
+            | wire::LogMark::Unreached
+            | wire::LogMark::Back
+            | wire::LogMark::Unspecified => {}
             wire::LogMark::Missing => is_incomplete = true,
         }
         if !args.raw {

@@ -2,7 +2,7 @@
 
 use crate::cli_context::CliContext;
 use anyhow::{Context, ensure};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tonic::Streaming;
@@ -25,6 +25,8 @@ pub(super) struct LogStream<'a> {
     /// Asks for all that may not have come yet.
     rest: wire::ServiceLogsRequest,
     positions: BTreeMap<String, ReadPosition>,
+    /// Nodes whose lines are missing, since a time that is not known here.
+    away: BTreeSet<String>,
 }
 
 impl<'a> LogStream<'a> {
@@ -42,6 +44,7 @@ impl<'a> LogStream<'a> {
             lines,
             rest,
             positions: BTreeMap::new(),
+            away: BTreeSet::new(),
         })
     }
 
@@ -53,7 +56,11 @@ impl<'a> LogStream<'a> {
                         return Ok(Some(line));
                     }
                 }
-                Ok(other) => return Ok(other),
+                Ok(Some(note)) => {
+                    self.note_node(&note);
+                    return Ok(Some(note));
+                }
+                Ok(None) => return Ok(None),
                 Err(error) if error.is_retryable() => {
                     ensure!(self.rest.follow, LOST);
                     self.reconnect().await.context(LOST)?;
@@ -63,10 +70,21 @@ impl<'a> LogStream<'a> {
         }
     }
 
+    fn note_node(&mut self, note: &wire::LogLine) {
+        let is_gap = matches!(note.mark(), wire::LogMark::Missing | wire::LogMark::Unreached);
+        if is_gap && note.task_id.is_empty() {
+            self.away.insert(note.node_id.clone());
+        } else if note.mark() == wire::LogMark::Back {
+            self.away.remove(&note.node_id);
+        }
+    }
+
     async fn reconnect(&mut self) -> anyhow::Result<()> {
         eprintln!("weft: the connection to the manager was lost; reconnecting");
-        let newest = self.positions.values().map(|it| it.at_ms).max().unwrap_or_default();
-        self.rest.since_ms = self.rest.since_ms.max(newest.saturating_sub(OVERLAP_MS));
+        if self.away.is_empty() {
+            let newest = self.positions.values().map(|it| it.at_ms).max().unwrap_or_default();
+            self.rest.since_ms = self.rest.since_ms.max(newest.saturating_sub(OVERLAP_MS));
+        }
         self.positions.values_mut().for_each(ReadPosition::resume);
         let deadline = Instant::now() + RETRY_FOR;
         loop {
