@@ -44,11 +44,17 @@ export const mayAudit = () => !store.me.stack && ['admin', ''].includes(store.me
 
 // Finds an object as commands do: by its ID, its name, or a unique prefix of its ID. Of a slot's tasks, the present one.
 export function find(objects, target) {
+  if (objects.has(target)) return objects.get(target);
   const all = [...objects.values()];
   const named = all.filter(({ name }) => name === target).sort((a, b) => Boolean(b.wanted) - Boolean(a.wanted) || b.since - a.since);
   const begun = all.filter(({ id }) => id.startsWith(target));
   return named[0] ?? (begun.length === 1 ? begun[0] : undefined);
 }
+
+// Number of messages so far, and the last one that changed each kind of object. A snapshot changes all.
+let received = 0;
+const changes = new Map();
+export const lastChange = (kinds) => Math.max(...['snapshot', ...kinds].map((kind) => changes.get(kind) ?? 0));
 
 // Applies a message from the stream.
 export function apply(message) {
@@ -58,7 +64,13 @@ export function apply(message) {
     store.trouble = message.trouble;
     return;
   }
-  if (message.me) for (const list of LISTS) store[list].clear();
+  received += 1;
+  for (const kind of message.changed ?? []) changes.set(kind, received);
+  if (message.problems) changes.set('problem', received);
+  if (message.me) {
+    changes.set('snapshot', received);
+    for (const list of LISTS) store[list].clear();
+  }
   store.state = 'live';
   store.seen = Date.now();
   for (const service of message.services?.put ?? []) service.runs = withoutPasswords(service.runs);
