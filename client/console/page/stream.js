@@ -3,6 +3,7 @@
 
 // The console sends something every four seconds. After this many milliseconds, the connection has stalled.
 const TIMEOUT = 12_000;
+const WAKE_CHECK = 1_000;
 const HINT = location.protocol === 'http:' ? '; is “weft console” still running?' : '';
 export const SILENT = `the console is not responding${HINT}`;
 
@@ -44,11 +45,13 @@ const overSocket = (path, signal, opened, feed) => new Promise((resolve, reject)
 export async function stream(path, { take, opened = () => {}, signal, body, endless }) {
   const stop = new AbortController();
   const decoder = new TextDecoder();
-  let [rest, timer] = ['', 0];
+  let [rest, timer, heard] = ['', 0, Date.now()];
+  const stalled = () => stop.abort(new Error(SILENT));
   /** @param {Uint8Array} [bytes] */
   const feed = (bytes) => {
     clearTimeout(timer);
-    timer = setTimeout(() => stop.abort(new Error(SILENT)), TIMEOUT);
+    timer = setTimeout(stalled, TIMEOUT);
+    heard = Date.now();
     const lines = (rest + decoder.decode(bytes, { stream: true })).split('\n');
     rest = lines.pop() ?? '';
     for (const line of lines) if (line) take(line);
@@ -58,6 +61,9 @@ export async function stream(path, { take, opened = () => {}, signal, body, endl
     // A change may wait longer for a leader.
     if (!body) feed();
     if (endless) {
+      // Timers stand still while the machine sleeps, but its clock does not.
+      const check = setInterval(() => Date.now() - heard > TIMEOUT && stalled(), WAKE_CHECK);
+      stop.signal.addEventListener('abort', () => clearInterval(check));
       if (await overSocket(path, stop.signal, opened, feed)) return;
       // A plain request says why, or works behind a proxy without WebSockets. All tabs share six of these.
       const release = () => document.hidden && stop.abort(new Error('the tab was in the background'));
