@@ -70,7 +70,7 @@ function picture(all, label) {
 
 const outside = () => [...store.services.values()]
   .flatMap((service) => service.ports.map((port) => ({ key: service.id + port, port, service })))
-  .sort((a, b) => a.port.localeCompare(b.port, 'en', { numeric: true }));
+  .sort((a, b) => byName({ name: a.port }, { name: b.port }));
 
 const portColumns = [
   { name: 'Port', kind: 'main', by: 'port', cell: ({ port }) => h('code', {}, port) },
