@@ -1,8 +1,9 @@
 // Views of the cluster's events and the audit log.
 
 import { h } from './dom.js';
-import { request, store } from './store.js';
-import { link, nodeName, refresh, state, table } from './components.js';
+import { remote } from './remote.js';
+import { store } from './store.js';
+import { link, nodeName, state, table } from './components.js';
 import { filter, matching } from './controls.js';
 import { clock } from './format.js';
 import { noRows } from './tables.js';
@@ -31,24 +32,10 @@ export function events() {
   return { title: 'Events', content: [h('div.bar', {}, filter('Filter events'), h('span.quiet', {}, 'Every change since 15 minutes before you opened the console. ', h('a', { href: '#/history' }, 'History'), ' has the last week.')), eventTable('Events', rows)] };
 }
 
-// Minimum interval between two fetches: most revisions are not user changes.
-const MIN_INTERVAL = 5_000;
-let audited = { revision: -1, at: 0, records: [], error: '', busy: false };
-
-async function read() {
-  audited.busy = true;
-  const { revision } = store;
-  try {
-    audited = { revision, at: Date.now(), records: await request('/api/audit'), error: '', busy: false };
-  } catch (error) {
-    audited = { revision, at: Date.now(), records: [], error: error.message, busy: false };
-  }
-  refresh();
-}
-
 export function audit() {
-  if (audited.revision < store.revision && !audited.busy && Date.now() - audited.at > MIN_INTERVAL) read();
-  const rows = matching(audited.records, (record) => [record.actor, record.summary])
+  const { data, error } = remote('/api/audit');
+  const records = data ?? [];
+  const rows = matching(records, (record) => [record.actor, record.summary])
     .map((record) => ({ ...record, key: `${record.revision} ${record.summary}` }));
   const changes = [
     at,
@@ -56,8 +43,8 @@ export function audit() {
     { name: 'From', kind: 'wide', cell: (record) => record.origin },
     { name: 'Change', kind: 'note.long', cell: (record) => record.summary },
   ];
-  const content = audited.error
-    ? h('p.says', {}, audited.error)
-    : table({ label: 'Changes by users', rows, columns: changes, empty: audited.revision < 0 ? 'Loading…' : noRows(audited.records, 'There are no changes.') });
+  const content = error
+    ? h('p.says', {}, error)
+    : table({ label: 'Changes by users', rows, columns: changes, empty: data ? noRows(records, 'There are no changes.') : 'Loading…' });
   return { title: 'Audit log', content: [h('div.bar', {}, filter('Filter changes')), content] };
 }

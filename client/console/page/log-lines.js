@@ -4,6 +4,7 @@
 import { h } from './dom.js';
 import { styled } from './ansi.js';
 import { clock } from './format.js';
+import { untilReadable } from './remote.js';
 import { stream } from './stream.js';
 
 const TASK_COLORS = ['blue', 'magenta', 'cyan', 'green', 'yellow'];
@@ -11,12 +12,14 @@ const TASK_COLORS = ['blue', 'magenta', 'cyan', 'green', 'yellow'];
 const AROUND = 2_000;
 
 /**
- * Calls `take` with the last `tail` lines of each task, and with `follow` also with new ones.
+ * Calls `take` with the last `tail` lines of each task, and with `follow` also with new ones. Returns the nodes that are missing.
  * @param {Record<string, unknown>} query @param {AbortSignal} signal @param {(line: LogLine) => void} take @param {() => void} [opened]
  */
 export async function read({ follow = false, ...query }, signal, take, opened) {
   const given = Object.entries(query).filter(([, value]) => value).map(([name, value]) => [name, String(value)]);
   const styles = new Map();
+  /** @type {Set<string>} */
+  const missing = new Set();
   let error;
   await stream(`/api/logs?${new URLSearchParams(given)}&follow=${follow}`, {
     signal,
@@ -27,11 +30,14 @@ export async function read({ follow = false, ...query }, signal, take, opened) {
       const source = `${line.task_id} ${line.err} ${Boolean(line.note)}`;
       const { parts, style } = styled(line.note || line.text, styles.get(source));
       styles.set(source, style);
+      if (line.mark === 'missing' && line.node_id && !line.task_id) missing.add(line.node_id);
+      if (line.mark === 'back') missing.delete(line.node_id);
       if (line.mark === 'error') error = line.note;
       else take({ ...line, parts, text: parts.map(([text]) => text).join('') });
     },
   });
   if (error) throw new Error(error);
+  return [...missing];
 }
 
 /**
@@ -87,12 +93,20 @@ class LastLines extends HTMLElement {
     const lines = [];
     /** @type {string[]} */
     const notes = [];
-    await read({ target, stack, until, tail }, signal, (line) => (line.note && line.mark !== 'replaced' ? notes.push(line.text) : lines.push(line))).catch((error) => notes.push(error.message));
+    let isBroken = false;
+    const missing = await read({ target, stack, until, tail }, signal, (line) => (line.note && line.mark !== 'replaced' ? notes.push(line.text) : lines.push(line))).catch((error) => {
+      notes.push(error.message);
+      isBroken = !(error.status < 500);
+      return [];
+    });
     if (signal.aborted) return;
     const output = h('div.output', { tabindex: 0 }, lines.slice(-Number(tail)).map((line) => row(line, Boolean(until))),
       h('p.quiet', {}, notes.join('; ') || (!lines.length && 'There is no output.')));
     this.replaceChildren(...lines.length || this.hasAttribute('explain') ? [output] : []);
     output.scrollTop = output.scrollHeight;
+    if (!isBroken && !missing.length) return;
+    await untilReadable(missing, signal);
+    if (!signal.aborted) this.load();
   }
 }
 

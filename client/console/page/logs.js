@@ -4,6 +4,7 @@ import { h } from './dom.js';
 import { isFormatted, logControls, selection } from './log-controls.js';
 import { readable } from './log-json.js';
 import { read, row } from './log-lines.js';
+import { untilReadable } from './remote.js';
 import { find, store } from './store.js';
 import { sleep } from './stream.js';
 import { plural } from './format.js';
@@ -74,8 +75,9 @@ class Logs extends HTMLElement {
       Object.assign(this, { lines: [], notices: new Set(), away: new Map(), missed: 0, trouble: '', state: follow && !this.pattern ? 'following' : 'loading' });
       this.schedule();
     };
+    let missing = [];
     try {
-      await read({ ...this.query, tail: this.page, follow }, signal, (line) => this.add(line), opened);
+      missing = await read({ ...this.query, tail: this.page, follow }, signal, (line) => this.add(line), opened);
       if (hasEnded() || (this.query.target && !this.hasAttribute('single') && !find(store.services, this.query.target))) this.state = 'ended';
       else this.trouble = 'The logs ended; reconnecting.';
     } catch (error) {
@@ -84,7 +86,9 @@ class Logs extends HTMLElement {
       this.trouble = error.status < 500 ? error.message : `Not up to date: ${error.message}`;
     }
     this.schedule();
-    return this.state === 'ended';
+    if (this.state !== 'ended' || !missing.length) return this.state === 'ended';
+    await untilReadable(missing, signal);
+    return false;
   }
 
   add(line) {
@@ -93,7 +97,7 @@ class Logs extends HTMLElement {
     else if (!line.note) this.away.get(line.node_id)?.splice(0).forEach((text) => this.notices.delete(text));
     if (line.mark === 'past-end') this.state = 'following';
     else if (isNotice(line)) this.notices.add(line.text);
-    else if (this.lines.push(line) > MAX_SHOWN) this.trim();
+    else if (line.mark !== 'back' && this.lines.push(line) > MAX_SHOWN) this.trim();
     if (this.frozen && line.at > this.frozen.until) this.missed += 1;
     this.schedule();
   }

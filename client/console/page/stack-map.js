@@ -3,8 +3,12 @@
 
 import { h } from './dom.js';
 import { address, state } from './components.js';
+import { paged } from './controls.js';
 import { icon } from './icons.js';
 import { counts } from './services.js';
+
+// Services that are drawn at first: all of most stacks.
+const FIRST = 30;
 
 /** @param {string} place @param {string} href @param {{ name: string, health: Health, status: string }} object */
 const box = (place, href, { name, health, status }, note = '') => h(`li.${health}`, {}, h('a', { href }, icon(place),
@@ -12,7 +16,9 @@ const box = (place, href, { name, health, status }, note = '') => h(`li.${health
 
 /** @param {Service[]} services @param {Route[]} routes @param {Volume[]} volumes */
 export function stackMap(services, routes, volumes) {
-  const rows = services.map((service) => {
+  // They come with those that need attention first.
+  const [count, more] = paged('Map', services.length, FIRST, ' services');
+  const rows = services.slice(0, count).map((service) => {
     const page = address('services', service.id);
     const ways = [
       ...routes.filter((route) => route.service === service.id).map((route) => box('routes', '#/routes', { ...route, name: route.name.replace(/^\{(.*)\}$/, (_, hosts) => hosts.replaceAll(',', ', ')) || 'invalid label' })),
@@ -26,6 +32,6 @@ export function stackMap(services, routes, volumes) {
       row: h('div', { 'data-key': service.id }, h('ul.ways', {}, ways), h('ul.middle', {}, box('services', page, { ...service, status: counts(service) }, service.runs)), h('ul.data', {}, data)),
     };
   });
-  return h('div.map', { 'data-key': 'map' }, h('div.heads', {}, ['Routes and ports', 'Services', 'Volumes'].map((title) => h('small', {}, title))),
-    rows.sort((a, b) => a.order.localeCompare(b.order)).map(({ row }) => row));
+  return [h('div.map', { 'data-key': 'map' }, h('div.heads', {}, ['Routes and ports', 'Services', 'Volumes'].map((title) => h('small', {}, title))),
+    rows.sort((a, b) => a.order.localeCompare(b.order)).map(({ row }) => row)), more];
 }

@@ -24,8 +24,21 @@ const PERIODS = [[168, 'Week'], [24, 'Day'], [1, 'Hour']];
 /** @param {string} [object] The ID of the object that they are about. @returns {Entry[] | undefined} The newest first. */
 export const entries = (object) => remote(object ? `/api/history?${new URLSearchParams({ object })}` : '/api/history', INTERVAL).data?.entries;
 
+/** @type {WeakMap<Entry[], Map<string, number>>} Each row of a list of services asks, at every redraw. */
+const restartCounts = new WeakMap();
+
 /** @param {string} service */
-export const restarts = (service) => entries()?.reduce((sum, { what, id, number }) => sum + (what === 'restart' && id === service ? number : 0), 0);
+export function restarts(service) {
+  const all = entries();
+  if (!all) return undefined;
+  let counts = restartCounts.get(all);
+  if (!counts) {
+    counts = new Map();
+    for (const { what, id, number } of all) if (what === 'restart') counts.set(id, (counts.get(id) ?? 0) + number);
+    restartCounts.set(all, counts);
+  }
+  return counts.get(service) ?? 0;
+}
 
 /** @param {Subject} subject @param {number} at */
 export const logsAround = ({ kind, id, name }, at) => ['service', 'stack'].includes(kind) && `${address(`${kind}s`, id || name, 'logs')}?until=${at + AFTER}`;

@@ -36,7 +36,7 @@ interface SecretVariable extends Named { reference: string }
 interface Spec { settings: Setting[]; secret_variables: SecretVariable[]; rollback: { changes: { name: string; removed: string[]; added: string[] }[] } | null }
 interface LogLine {
   task: string; task_id: string; at: number; err: boolean; text: string; note?: string;
-  mark?: 'missing' | 'replaced' | 'past-end' | 'error'; parts: string[][];
+  mark?: 'missing' | 'back' | 'replaced' | 'past-end' | 'error'; parts: string[][];
 }
 
 interface Store {
