@@ -177,7 +177,8 @@ pub(super) fn new_name(request: &wire::StartVolumeJobRequest) -> Result<Option<&
         "" => Ok(None),
         name if is_volume_name(name) => Ok(Some(name)),
         name => Err(JobError::Invalid(format!(
-            "invalid volume name {name:?}: expected letters, digits, '_', '.' and '-'"
+            "invalid volume name {name:?}: expected 2 to 255 letters, digits, '_', '.' and '-', \
+             the first a letter or digit"
         ))),
     }
 }
