@@ -21,7 +21,7 @@ redacted! {
     MaterialVersion { number, at_ms }
     MaterialRecord { kind, id, version, name, template }
     CreateMaterialRequest { spec, request_id }
-    UpdateMaterialRequest { target, labels, request_id, deferred_services }
+    UpdateMaterialRequest { target, labels, request_id, deferred_services, version }
 }
 
 macro_rules! opaque {

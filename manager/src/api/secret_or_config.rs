@@ -85,6 +85,7 @@ async fn update_data(
     let id = RequestId::read(&request.request_id)?.command(update_call(kind));
     let target = &*request.target;
     let update = |state: &State| {
+        secret_or_config::check_version(state, scope, kind, target, request.version)?;
         let deferred = &request.deferred_services;
         let done = secret_or_config::update(state, scope, kind, target, &data, deferred)?;
         match labels {

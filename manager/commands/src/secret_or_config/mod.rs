@@ -247,6 +247,23 @@ pub fn update(
     replace_data(state, scope, &old, data, deferred)
 }
 
+/// Rejects a change if the newest data is not the `expected` version; 0 matches any.
+pub fn check_version(
+    state: &State,
+    scope: &Scope,
+    kind: SecretOrConfigKind,
+    target: &str,
+    expected: u64,
+) -> Result<(), ApiError> {
+    let stored = lookup::secret_or_config(state, scope, kind, target)?;
+    let found = stored.current();
+    if expected == 0 || expected == found {
+        return Ok(());
+    }
+    let what = format!("{kind} {}", stored.spec.name);
+    Err(ApiError::ChangedMeanwhile { what, found, expected })
+}
+
 /// As [`update`], for one that was found already.
 pub(crate) fn replace_data(
     state: &State,

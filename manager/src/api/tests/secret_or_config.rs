@@ -93,6 +93,17 @@ fn with_secret(n: u8, name: &str) -> wire::ServiceSpec {
 }
 
 #[tokio::test]
+async fn data_is_only_replaced_at_the_version_that_the_caller_saw() {
+    let harness = harness(vec![weft_proto::fixture::secret(1, 2).into()]);
+    let at = |version| {
+        let (target, data) = ("pw1".to_owned(), b"new".to_vec());
+        rpc(wire::UpdateMaterialRequest { target, data, version, ..Default::default() })
+    };
+    refused(harness.control.update_secret(at(1)).await, Code::Aborted, &["secret pw1"]);
+    harness.control.update_secret(at(2)).await.unwrap();
+}
+
+#[tokio::test]
 async fn secret_data_is_never_returned() {
     let harness = harness(vec![]);
     let created = harness.secret("db.pw", "hunter2").await.unwrap();
