@@ -15,6 +15,7 @@ mod backup_target;
 mod blocking;
 mod ca_rotation;
 mod certificates;
+mod check_change;
 mod cluster;
 pub(crate) mod control_service;
 mod dry_run;

@@ -4,10 +4,10 @@ use crate::agents::access::Frames;
 use crate::api::control_service::{ControlService, RpcResult, with_scope};
 use crate::api::task::access;
 use crate::api::{
-    audit, autolock, backup_target, ca_rotation, certificates, cluster, dry_run, explain, image,
-    issuer, job, join_token, key_rotation, login, network, node, problem, public_dns, receiver,
-    registry_login, release, secret_or_config, service, stats, task, user, volume, volume_job,
-    watch,
+    audit, autolock, backup_target, ca_rotation, certificates, check_change, cluster, dry_run,
+    explain, image, issuer, job, join_token, key_rotation, login, network, node, problem,
+    public_dns, receiver, registry_login, release, secret_or_config, service, stats, task, user,
+    volume, volume_job, watch,
 };
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
@@ -134,6 +134,7 @@ handlers! {
     backup(BackupRequest) -> Self::BackupStream = cluster::backup;
     update_cluster(UpdateClusterRequest) -> UpdateClusterResponse = cluster::update;
     check_deployment(Streaming<DeploymentRequest>) -> CheckDeploymentResponse = dry_run::check_deployment;
+    check_change(CheckChangeRequest) -> CheckChangeResponse = check_change::check;
     explain(ExplainRequest) -> ExplainResponse = explain::connection;
     explain_port(ExplainPortRequest) -> ExplainResponse = explain::published_port;
     put_image(PutImageRequest) -> PutImageResponse = image::put;

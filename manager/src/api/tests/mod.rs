@@ -3,6 +3,7 @@
 mod access;
 mod ca;
 mod certificates;
+mod check_change;
 mod cluster;
 mod data_choice;
 mod dry_run;

@@ -118,6 +118,8 @@ pub(super) const TABLE: &[Rpc] = &[
     // The manager contacts a registry with the cluster's credentials.
     rpc("/weft.v1.Control/ResolveServiceImage", OPERATORS).in_stack().does("deploying stacks"),
     rpc("/weft.v1.Control/CheckDeployment", OPERATORS).in_stack().does("deploying stacks"),
+    // The handler also rejects changes that are not open to users of a stack.
+    rpc("/weft.v1.Control/CheckChange", OPERATORS).in_stack().does("making changes"),
     rpc("/weft.v1.Control/SubmitRelease", OPERATORS).in_stack().does("deploying stacks"),
     rpc("/weft.v1.Control/RollbackStack", OPERATORS).in_stack().does("rolling back stacks"),
     rpc("/weft.v1.Control/UpdateRelease", OPERATORS).in_stack().does("changing releases"),

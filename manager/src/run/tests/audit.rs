@@ -43,6 +43,7 @@ const READS: &[&str] = &[
     "Control/ListServices",
     "Control/ResolveServiceImage",
     "Control/CheckDeployment",
+    "Control/CheckChange",
     "Control/ListReleases",
     "Control/DiffReleases",
     "Control/ListTasks",

@@ -50,6 +50,18 @@ pub(in crate::api) async fn open(
     api.open_access(AccessClient { frames: frames.boxed(), scope, proof }).await
 }
 
+/// Checks whether the caller could open a stream into a running task.
+pub(in crate::api) async fn check(
+    api: &ControlService,
+    scope: &Scope,
+    start: wire::AccessStart,
+) -> RpcResult<()> {
+    let view = api.view().await?;
+    let (task, _) = find(&view, scope, &start.target)?;
+    let order = AccessOperation::try_from(start).map_err(ApiError::Field)?;
+    Ok(check_permitted(&view, scope, &task, &order)?)
+}
+
 impl ControlService {
     /// Implements [`open`] independently of the transport.
     pub(in crate::api) async fn open_access(&self, mut client: AccessClient) -> RpcResult<Frames> {
