@@ -2,6 +2,7 @@
 
 use crate::{Client, Control, RequestError, volume_job};
 use std::collections::BTreeSet;
+use tonic::Status;
 use weft_proto::object::{Node, VolumeJob};
 use weft_proto::spec::{Labels, is_kept_by_node};
 use weft_proto::wire;
@@ -51,6 +52,16 @@ fn holds(listing: &wire::VolumeListing, node: &str, users: &BTreeSet<String>) ->
         && listing.copies.iter().any(|copy| copy.node_id == node && copy.state == "current")
 }
 
+/// Returns the availability that a node was given since it was read, unless that is the drain's own pause.
+fn set_since(before: &Node, listed: &[wire::Node]) -> Option<wire::Availability> {
+    let version = |node: &Node| node.spec_version.unwrap_or(node.meta.version);
+    let now = listed.iter().find(|node| node.id == before.id.as_str())?;
+    let now = Node::try_from(now.clone()).ok()?;
+    let availability = wire::Availability::from(now.spec.availability);
+    (version(&now) > version(before) && availability != wire::Availability::Pause)
+        .then_some(availability)
+}
+
 /// The moves that empty some nodes. The caller runs each of them, and shows its progress.
 #[derive(Debug)]
 pub struct VolumeMoves {
@@ -77,8 +88,22 @@ impl VolumeMoves {
         Ok(())
     }
 
-    /// Returns the next move; `None` once the nodes can be drained.
+    /// Returns the nodes to which another command has given an availability, with that.
+    async fn overruled(&self) -> Result<Vec<(&Node, wire::Availability)>, RequestError> {
+        let request = wire::ListNodesRequest::default();
+        let listed = self.client.send(&request, Control::list_nodes).await?.nodes;
+        Ok(self.nodes.iter().filter_map(|node| Some((node, set_since(node, &listed)?))).collect())
+    }
+
+    /// Returns the next move; `None` once the nodes can be drained. Fails if one was activated meanwhile.
     pub async fn next_move(&mut self) -> Result<Option<wire::StartVolumeJobRequest>, RequestError> {
+        for (node, availability) in self.overruled().await? {
+            if availability == wire::Availability::Active {
+                let host = &node.description.hostname;
+                let message = format!("{host} was activated: a later command has ended the drain");
+                return Err(Status::failed_precondition(message).into());
+            }
+        }
         while let Some(node) = self.nodes.get(self.emptied) {
             let names = volumes_to_move(&self.client, node.id.as_str()).await?;
             if let Some(name) = names.into_iter().find(|name| !self.moved.contains(name)) {
@@ -102,7 +127,14 @@ impl VolumeMoves {
     /// Gives the nodes their former availability after a failure, and says whether that has worked.
     pub async fn give_up(&self, request_id: impl Fn() -> String) -> String {
         let mut notes = Vec::new();
+        // Without an answer, setting the availability fails too, and the note says so.
+        let overruled = self.overruled().await.unwrap_or_default();
         for node in &self.nodes {
+            if overruled.iter().any(|(other, _)| other.id == node.id) {
+                let host = &node.description.hostname;
+                notes.push(format!("{host} keeps the availability that it was given meanwhile"));
+                continue;
+            }
             let (host, former) = (&node.description.hostname, node.spec.availability);
             let set = set_availability(&self.client, node.id.as_str(), former.into(), request_id());
             notes.push(match set.await {
