@@ -7,6 +7,8 @@
 
 mod connection;
 pub mod contexts;
+#[doc(hidden)]
+pub mod convergence;
 pub mod drain;
 pub mod env;
 mod error;

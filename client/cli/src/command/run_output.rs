@@ -11,6 +11,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 use weft_client::Client;
+use weft_client::convergence::Observer;
 use weft_client::task_stream::{StreamError, TaskStream};
 use weft_proto::access::{AccessOperation, AttachedStreams, NOT_RUN};
 use weft_proto::object::{Service, Task};

@@ -3,6 +3,7 @@
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use std::io::Write;
 use std::time::{Duration, Instant};
+use weft_client::convergence::Observer;
 use weft_client::terminal_text::one_line;
 use weft_deploy::progress::Progress;
 use weft_units::format::rounded_bytes;
@@ -78,10 +79,6 @@ impl ProgressReporter {
         }
     }
 
-    pub(crate) fn show(&mut self, progress: &Progress) {
-        self.show_line(progress.done.len() as u64, progress.total as u64, progress.line());
-    }
-
     pub(crate) fn show_line(&mut self, done: u64, total: u64, line: String) {
         if let Output::Bar(bar) = &self.output {
             bar.set_length(total);
@@ -90,13 +87,6 @@ impl ProgressReporter {
         } else if let Some(line) = self.throttle.offer(line, Instant::now()) {
             self.say(&line);
         }
-    }
-
-    /// Shows an error of the last poll.
-    pub(crate) fn show_error(&mut self, reason: &str) {
-        // The next state is news again, even if it has not changed.
-        self.throttle = Throttle::default();
-        self.say(reason);
     }
 
     fn say(&mut self, text: &str) {
@@ -136,6 +126,18 @@ impl ProgressReporter {
         if let Output::Bar(bar) = &self.output {
             bar.abandon();
         }
+    }
+}
+
+impl Observer for ProgressReporter {
+    fn show(&mut self, progress: &Progress) {
+        self.show_line(progress.done.len() as u64, progress.total as u64, progress.line());
+    }
+
+    fn show_error(&mut self, reason: &str) {
+        // The next state is news again, even if it has not changed.
+        self.throttle = Throttle::default();
+        self.say(reason);
     }
 }
 

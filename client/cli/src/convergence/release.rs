@@ -2,7 +2,7 @@
 
 use crate::cli_context::CliContext;
 use crate::convergence::progress_reporter::ProgressReporter;
-use crate::convergence::wait::{WaitArgs, last_output, poll_interval};
+use crate::convergence::wait::WaitArgs;
 use crate::error::{Interrupted, StillRunning};
 use crate::output;
 use crate::render::{self, time};
@@ -10,6 +10,7 @@ use anyhow::bail;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
+use weft_client::convergence::{last_output, poll_interval};
 use weft_client::{Client, release};
 use weft_proto::object::{ReleaseState, StepAction, StepState};
 use weft_proto::{Name, wire};

@@ -18,8 +18,7 @@ pub(crate) use network::networks;
 pub(crate) use node::{Nodes, find_node, nodes};
 pub(crate) use secret_or_config::{secrets_or_configs, secrets_or_configs_in_use, tree_outline};
 pub(crate) use service::{
-    Deployed, check_variables_work, deployed, deployed_with_values, find_service, programmed, rows,
-    service, service_in_use, services, services_and_routes, services_in_use, stopping_slots, tasks,
-    tasks_and_nodes, tasks_on_live_nodes,
+    Deployed, check_variables_work, deployed, deployed_with_values, find_service, rows, service,
+    service_in_use, services, services_and_routes, services_in_use, tasks, tasks_and_nodes,
 };
 pub(crate) use volume::volumes;

@@ -4,12 +4,11 @@ use crate::render::route_contexts::RouteContexts;
 use crate::render::service::Counts;
 use crate::render::task;
 use crate::render::task::{NodeNames, TaskRow};
-use std::collections::BTreeSet;
 use weft_client::in_use::InUse;
 use weft_client::{Client, Control, RequestError};
 use weft_proto::migrate::Migration;
-use weft_proto::object::{Node, NodeState, Service, Task};
-use weft_proto::{NodeId, ServiceId, wire};
+use weft_proto::object::{Node, Service, Task};
+use weft_proto::wire;
 
 /// Fetches a service, or all with an empty target, with its task counts.
 pub(crate) async fn services(
@@ -148,33 +147,10 @@ pub(crate) async fn service_in_use(
     })
 }
 
-/// Fetches how far the data planes of the nodes are with the service's current tasks.
-pub(crate) async fn programmed(
-    client: &Client,
-    target: &str,
-) -> anyhow::Result<wire::GetProgrammedResponse> {
-    let request =
-        wire::GetProgrammedRequest { service: target.to_owned(), read: client.read_options() };
-    Ok(client.read(&request, Control::get_programmed).await?)
-}
-
 /// Fetches the tasks of a service, or of all with an empty target, with the names of nodes.
 pub(crate) async fn tasks(client: &Client, target: &str) -> anyhow::Result<(Vec<Task>, NodeNames)> {
     let (tasks, nodes, _) = tasks_and_nodes(client, target).await?;
     Ok((tasks, task::names(&nodes)))
-}
-
-/// Fetches the tasks of a service except those on nodes that are down, whose state is unknown until
-/// the nodes return.
-pub(crate) async fn tasks_on_live_nodes(
-    client: &Client,
-    target: &str,
-) -> anyhow::Result<Vec<Task>> {
-    let (mut tasks, nodes, _) = tasks_and_nodes(client, target).await?;
-    let down: BTreeSet<NodeId> =
-        nodes.iter().filter(|n| n.status.state == NodeState::Down).map(|node| node.id).collect();
-    tasks.retain(|task| task.node.is_none_or(|node| !down.contains(&node)));
-    Ok(tasks)
 }
 
 /// Fetches the tasks of a service as rows of a list.
@@ -201,29 +177,4 @@ pub(crate) async fn tasks_and_nodes(client: &Client, target: &str) -> anyhow::Re
     let tasks = response.read_tasks();
     let nodes: Result<Vec<_>, _> = response.nodes.into_iter().map(Node::try_from).collect();
     Ok((tasks?, nodes?, response.waits))
-}
-
-/// Fetches the slots of a removed service's tasks that have not ended on a node, and that node if it
-/// has tasks. Returns nothing if the node was removed.
-pub(crate) async fn stopping_slots(
-    client: &Client,
-    service: ServiceId,
-    node: NodeId,
-) -> anyhow::Result<(Vec<u32>, Option<Node>)> {
-    let request = wire::ListTasksRequest {
-        node: node.to_string(),
-        removed_service_id: service.to_string(),
-        read: client.read_options(),
-        ..wire::ListTasksRequest::all()
-    };
-    let mut response = match client.read(&request, Control::list_tasks).await {
-        Ok(response) => response,
-        Err(error) if error.is_not_found() => return Ok((Vec::new(), None)),
-        Err(error) => return Err(error.into()),
-    };
-    let mut tasks = response.read_tasks()?;
-    tasks.retain(|task| task.service == service && !task.status.state.is_terminal());
-    let slots = tasks.iter().map(|task| task.slot).chain(response.stopping_slots).collect();
-    let nodes: Result<Vec<_>, _> = response.nodes.into_iter().map(Node::try_from).collect();
-    Ok((slots, nodes?.into_iter().find(|found| found.id == node)))
 }
