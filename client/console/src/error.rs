@@ -30,6 +30,20 @@ impl ApiError {
         ApiError::new(StatusCode::NOT_FOUND, format!("there is no {kind} {target:?}"))
     }
 
+    /// The object is no longer as the dialog shows it. The page knows this case by its status.
+    pub(crate) fn changed_meanwhile(subject: &str) -> Self {
+        let message = format!(
+            "{subject} was changed while this dialog was open, so nothing was done. Look at what it \
+             is now, and confirm again."
+        );
+        ApiError::new(StatusCode::PRECONDITION_FAILED, message)
+    }
+
+    /// The change was made, but has not had its effect.
+    pub(crate) fn failed(reason: impl std::fmt::Display) -> Self {
+        ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, format!("{reason:#}"))
+    }
+
     /// The request has no valid session.
     pub(crate) fn signed_out() -> Self {
         ApiError::new(StatusCode::UNAUTHORIZED, "you are not signed in")

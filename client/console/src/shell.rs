@@ -68,14 +68,7 @@ async fn run(
     keys: SplitStream<WebSocket>,
 ) -> Result<String, ApiError> {
     let screen = Screen::new(size).ok_or_else(|| ApiError::invalid("the terminal has no size"))?;
-    let exec = AccessOperation::Exec(ExecSpec {
-        command: COMMAND.map(str::to_owned).into(),
-        environment: vec!["TERM=xterm-256color".to_owned()],
-        user: None,
-        working_dir: None,
-        input: true,
-        terminal: Some(size),
-    });
+    let exec = operation(Some(size));
     let client = user.cluster.client().await?;
     let stream = TaskStream::open(&client, task, &exec).await.map_err(|error| failure(&error))?;
     let ((to_input, input), (output, from_output)) = (duplex(CHUNK), duplex(CHUNK));
@@ -93,6 +86,18 @@ async fn run(
         },
         () = read_keys(keys, to_input, events, resize) => Ok("the page was closed".to_owned()),
     }
+}
+
+/// What a task is asked to do for a shell.
+pub(crate) fn operation(terminal: Option<TerminalSize>) -> AccessOperation {
+    AccessOperation::Exec(ExecSpec {
+        command: COMMAND.map(str::to_owned).into(),
+        environment: vec!["TERM=xterm-256color".to_owned()],
+        user: None,
+        working_dir: None,
+        input: true,
+        terminal,
+    })
 }
 
 fn failure(error: &StreamError) -> ApiError {

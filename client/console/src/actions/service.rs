@@ -1,50 +1,69 @@
 //! Changes, stops, starts and removes services.
 
-use crate::actions::{Caller, Notes};
+use crate::actions::change::{Action, Change, Plan, spec_version};
+use crate::actions::send::Basis;
 use crate::error::{ApiError, Result};
 use crate::json::Json;
 use crate::state::Console;
 use axum::Router;
 use axum::extract::Path;
+use axum::response::Response;
 use axum::routing::post;
-use serde::{Deserialize, Serialize};
-use weft_client::{Control, env, service_change};
-use weft_proto::object::Service;
-use weft_proto::spec::{Image, ImageRef};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use weft_client::{Client, env, service_change};
+use weft_proto::spec::ImageRef;
 use weft_proto::wire;
+use weft_proto::wire::check_change_request::Change as Request;
 
 pub(super) fn routes() -> Router<Console> {
+    let without_input = |command: Command| {
+        post(move |change: Change, Path(target): Path<String>| {
+            change.answer(OnService { target, command })
+        })
+    };
     Router::new()
         .route("/api/services/{id}/scale", post(scale))
         .route("/api/services/{id}/image", post(change_image))
         .route("/api/services/{id}/variable", post(set_variable))
-        .route("/api/services/{id}/restart", post(restart))
-        .route("/api/services/{id}/run", post(run))
-        .route("/api/services/{id}/stop", post(stop))
-        .route("/api/services/{id}/start", post(start))
-        .route("/api/services/{id}/rollback", post(roll_back))
-        .route("/api/stacks/{name}/releases/{number}/rollback", post(roll_back_stack))
-        .route("/api/services/{id}/remove", post(remove))
+        .route("/api/services/{id}/restart", without_input(Command::Restart))
+        .route("/api/services/{id}/run", without_input(Command::Update(Edit::Force)))
+        .route("/api/services/{id}/stop", without_input(Command::Stop))
+        .route("/api/services/{id}/start", without_input(Command::Start))
+        .route("/api/services/{id}/rollback", without_input(Command::Rollback))
+        .route("/api/services/{id}/remove", without_input(Command::Remove))
+}
+
+/// A subcommand of `weft service`.
+#[derive(Clone, Debug)]
+enum Command {
+    Update(Edit),
+    /// Starts a stopped service instead.
+    Restart,
+    Stop,
+    Start,
+    Rollback,
+    Remove,
 }
 
 /// A change to a spec.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum Edit {
-    /// `weft service scale`.
+    Nothing,
+    /// `--replicas`.
     Scale(u32),
-    /// `weft service update --image`.
-    Image(ImageRef),
-    /// `weft service update --env-add` or `--env-rm`.
+    /// `--image`.
+    Image(String),
+    /// `--env-add` or `--env-rm`.
     Variable(Variable),
-    /// `weft service update --force`.
+    /// `--force`.
     Force,
-    /// `weft service restart`, which starts a stopped service instead.
-    Restart,
 }
 
 impl Edit {
     fn apply(&self, spec: &mut wire::ServiceSpec) -> Result<()> {
         match self {
+            Edit::Nothing => {}
             Edit::Scale(replicas) => match (&mut spec.replicated, &mut spec.replicated_job) {
                 (Some(mode), _) => mode.replicas = *replicas,
                 (None, Some(mode)) => mode.completions = *replicas,
@@ -55,178 +74,155 @@ impl Edit {
                     )));
                 }
             },
-            Edit::Image(reference) => {
-                service_change::set_image(spec.task.get_or_insert_default(), reference);
+            Edit::Image(name) => {
+                let reference = name
+                    .parse::<ImageRef>()
+                    .map_err(|error| ApiError::invalid(error.to_string()))?;
+                service_change::set_image(spec.task.get_or_insert_default(), &reference);
             }
-            Edit::Variable(Variable { name, value }) => {
-                let entries = &mut spec.task.get_or_insert_default().env;
-                match value {
-                    Some(value) => env::put(entries, format!("{name}={value}")),
-                    None => entries.retain(|entry| env::name(entry) != name),
-                }
+            Edit::Variable(variable) => {
+                variable.apply(&mut spec.task.get_or_insert_default().env)?
             }
-            Edit::Force | Edit::Restart => {
-                service_change::force_update(spec.task.get_or_insert_default());
-            }
+            Edit::Force => service_change::force_update(spec.task.get_or_insert_default()),
         }
         Ok(())
     }
 }
 
-/// Applies an edit to the service as it is now, and again after a concurrent change.
-async fn update(caller: Caller, target: String, edit: Edit) -> Result<Notes> {
-    let mut attempts = 1;
-    loop {
-        let request = wire::ListServicesRequest { target: target.clone(), read: None };
-        let found = caller.client.control().list_services(request).await?.into_inner().services;
+struct OnService {
+    target: String,
+    command: Command,
+}
+
+impl Action for OnService {
+    async fn plan(&self, client: &Client) -> Result<Plan> {
+        let request = wire::ListServicesRequest { target: self.target.clone(), read: None };
+        let found = client.control().list_services(request).await?.into_inner().services;
         let old = found
             .into_iter()
             .find_map(|listing| listing.service)
-            .ok_or_else(|| ApiError::not_found("service", &target))?;
-        if old.stopped && matches!(edit, Edit::Restart) {
-            return start(caller, Path(old.id)).await;
-        }
-        let mut spec = old.spec.clone().unwrap_or_default();
-        edit.apply(&mut spec)?;
-        let request = wire::UpdateServiceRequest {
-            target: old.id.clone(),
-            // Fails instead of overwriting a concurrent change.
-            version: old.meta.as_ref().map_or(0, |meta| meta.version),
-            spec: Some(spec),
-            request_id: caller.request_id(),
-            // Resolve even an unchanged name: the tag may point to a newer image.
-            resolve_image: matches!(edit, Edit::Image(_)),
-            ..wire::UpdateServiceRequest::default()
-        };
-        let sent = caller.client.send(&request, Control::update_service);
-        match sent.await {
-            Ok(response) => return Ok(Json(notes(old, response))),
-            Err(error) if error.is_outdated() && attempts < service_change::ATTEMPTS => {
-                attempts += 1;
-            }
-            Err(error) => return Err(error.into()),
-        }
+            .ok_or_else(|| ApiError::not_found("service", &self.target))?;
+        let spec = old.spec.clone().unwrap_or_default();
+        Ok(Plan {
+            subject: format!("service {}", spec.name),
+            version: spec_version(old.meta, old.spec_version),
+            shown: shown(spec),
+            request: self.command.request(&old),
+            basis: Basis::Service(Box::new(old)),
+        })
     }
 }
 
-/// Returns the manager's warnings, and notes on a new image.
-fn notes(old: wire::Service, response: wire::UpdateServiceResponse) -> Vec<String> {
-    let (before, after) = (image_of(old), response.service.and_then(image_of));
-    let mut notes = response.warnings;
-    let on_image =
-        service_change::image_notes(after.as_ref(), before.as_ref(), response.image_refused);
-    notes.extend(on_image);
-    notes
+/// The values that the fields of a dialog start with.
+fn shown(spec: wire::ServiceSpec) -> Value {
+    let completions = spec.replicated_job.map(|mode| mode.completions);
+    let task = spec.task.unwrap_or_default();
+    json!({
+        "replicas": spec.replicated.map(|mode| mode.replicas).or(completions),
+        "image": task.image.unwrap_or_default().reference,
+        "variables": task.env,
+    })
 }
 
-fn image_of(service: wire::Service) -> Option<Image> {
-    let service = Service::try_from(service).ok()?;
-    service.spec.task.image.clone()
+impl Command {
+    fn request(&self, old: &wire::Service) -> Result<Request> {
+        let (target, request_id) = (old.id.clone(), String::new());
+        let version = old.meta.unwrap_or_default().version;
+        Ok(match self {
+            Command::Update(edit) => {
+                let mut spec = old.spec.clone().unwrap_or_default();
+                edit.apply(&mut spec)?;
+                Request::UpdateService(wire::UpdateServiceRequest {
+                    target,
+                    version,
+                    spec: Some(spec),
+                    // Resolve even an unchanged name: the tag may point to a newer image.
+                    resolve_image: matches!(edit, Edit::Image(_)),
+                    ..Default::default()
+                })
+            }
+            Command::Restart if !old.stopped => Command::Update(Edit::Force).request(old)?,
+            Command::Restart | Command::Start => {
+                Request::StartService(wire::StartServiceRequest { target, request_id })
+            }
+            Command::Stop => Request::StopService(wire::StopServiceRequest { target, request_id }),
+            Command::Rollback => Request::RollbackService(wire::RollbackServiceRequest {
+                target,
+                version,
+                ..Default::default()
+            }),
+            Command::Remove => {
+                Request::RemoveService(wire::RemoveServiceRequest { target, request_id })
+            }
+        })
+    }
 }
 
 #[derive(Debug, Deserialize)]
 struct Scale {
-    replicas: u32,
+    replicas: Option<u32>,
 }
 
 async fn scale(
-    caller: Caller,
+    change: Change,
     Path(target): Path<String>,
-    Json(scale): Json<Scale>,
-) -> Result<Notes> {
-    update(caller, target, Edit::Scale(scale.replicas)).await
+    Json(new): Json<Scale>,
+) -> Result<Response> {
+    let edit = change.typed_or(new.replicas.map(Edit::Scale), Edit::Nothing)?;
+    change.answer(OnService { target, command: Command::Update(edit) }).await
 }
 
 #[derive(Debug, Deserialize)]
 struct NewImage {
-    image: String,
+    image: Option<String>,
 }
 
 async fn change_image(
-    caller: Caller,
+    change: Change,
     Path(target): Path<String>,
     Json(new): Json<NewImage>,
-) -> Result<Notes> {
-    let reference =
-        new.image.parse::<ImageRef>().map_err(|error| ApiError::invalid(error.to_string()))?;
-    update(caller, target, Edit::Image(reference)).await
+) -> Result<Response> {
+    let edit = change.typed_or(new.image.map(Edit::Image), Edit::Force)?;
+    change.answer(OnService { target, command: Command::Update(edit) }).await
 }
 
-#[derive(Debug, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
 struct Variable {
     name: String,
     /// `None` removes it.
     value: Option<String>,
+    /// The user adds it, and so has not seen a value that it would replace.
+    is_new: bool,
+}
+
+impl Variable {
+    fn apply(&self, entries: &mut Vec<String>) -> Result<()> {
+        let Variable { name, value, is_new } = self;
+        if env::check_name(name).is_err() {
+            return Err(ApiError::invalid(format!(
+                "invalid name {name:?} of a variable: type it without spaces, quotes or \"=\""
+            )));
+        }
+        if *is_new && entries.iter().any(|entry| env::name(entry) == name) {
+            return Err(ApiError::invalid(format!(
+                "the service already has a variable {name}: change that one, or type another name"
+            )));
+        }
+        match value {
+            Some(value) => env::put(entries, format!("{name}={value}")),
+            None => entries.retain(|entry| env::name(entry) != name),
+        }
+        Ok(())
+    }
 }
 
 async fn set_variable(
-    caller: Caller,
+    change: Change,
     Path(target): Path<String>,
     Json(variable): Json<Variable>,
-) -> Result<Notes> {
-    env::check_name(&variable.name).map_err(ApiError::invalid)?;
-    update(caller, target, Edit::Variable(variable)).await
-}
-
-async fn restart(caller: Caller, Path(target): Path<String>) -> Result<Notes> {
-    update(caller, target, Edit::Restart).await
-}
-
-async fn run(caller: Caller, Path(target): Path<String>) -> Result<Notes> {
-    update(caller, target, Edit::Force).await
-}
-
-async fn stop(caller: Caller, Path(target): Path<String>) -> Result<Notes> {
-    let request = wire::StopServiceRequest { target, request_id: caller.request_id() };
-    let sent = caller.client.send(&request, Control::stop_service);
-    sent.await?;
-    Ok(Json(Vec::new()))
-}
-
-async fn start(caller: Caller, Path(target): Path<String>) -> Result<Notes> {
-    let request = wire::StartServiceRequest { target, request_id: caller.request_id() };
-    let sent = caller.client.send(&request, Control::start_service);
-    sent.await?;
-    Ok(Json(Vec::new()))
-}
-
-async fn roll_back(caller: Caller, Path(target): Path<String>) -> Result<Notes> {
-    let request = wire::RollbackServiceRequest {
-        target,
-        version: 0,
-        request_id: caller.request_id(),
-        force: false,
-        docker: None,
-    };
-    let sent = caller.client.send(&request, Control::rollback_service);
-    Ok(Json(sent.await?.warnings))
-}
-
-async fn remove(caller: Caller, Path(target): Path<String>) -> Result<Notes> {
-    let request = wire::RemoveServiceRequest { target, request_id: caller.request_id() };
-    let sent = caller.client.send(&request, Control::remove_service);
-    Ok(Json(sent.await?.warnings))
-}
-
-#[derive(Debug, Serialize)]
-struct Submitted {
-    /// 0 if the stack has that content already.
-    release: u64,
-    notes: Vec<String>,
-}
-
-/// Submits the release. The list of releases has its progress and its outcome.
-async fn roll_back_stack(
-    caller: Caller,
-    Path((stack, to)): Path<(String, u64)>,
-) -> Result<Json<Submitted>> {
-    let request = wire::RollbackStackRequest {
-        stack,
-        to,
-        request_id: caller.request_id(),
-        ..Default::default()
-    };
-    let sent = caller.client.send(&request, Control::rollback_stack);
-    let submitted = sent.await?;
-    Ok(Json(Submitted { release: submitted.number, notes: submitted.warnings }))
+) -> Result<Response> {
+    let typed = (!variable.name.is_empty()).then_some(Edit::Variable(variable));
+    let edit = change.typed_or(typed, Edit::Force)?;
+    change.answer(OnService { target, command: Command::Update(edit) }).await
 }
