@@ -1,14 +1,19 @@
 //! Each action sends the request of its command, and only for the page's signed-in user.
 
+mod dialogs;
+
 use super::{ADDRESS, Browser, fixture, text};
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
+use axum::response::Response;
+use serde_json::Value;
 use tonic::Status;
 use tower::ServiceExt;
 use weft_client::fake::FakeCluster;
 use weft_proto::wire;
 
 const ACTIONS: [&str; 20] = [
+    "/api/stacks/shop/releases/3/rollback",
     "/api/services/s1/variable",
     "/api/volumes/db/restore",
     "/api/secrets/f1/update",
@@ -28,7 +33,6 @@ const ACTIONS: [&str; 20] = [
     "/api/secrets/f1/remove",
     "/api/configs/f1/remove",
     "/api/nodes/n1/availability",
-    "/api/explain",
 ];
 
 /// Fits every action.
@@ -38,8 +42,18 @@ const BODY: &str = r#"{"replicas": 3, "image": "nginx:2", "availability": "drain
 async fn open() -> (FakeCluster, Browser) {
     let fake = fixture::cluster(2);
     fixture::accept_changes(&fake);
+    fixture::add_storage(&fake);
+    fake.set_response("CheckChange", &wire::CheckChangeResponse {});
+    fake.set_response("ListReleases", &wire::ListReleasesResponse::default());
+    fake.set_response("RollbackStack", &wire::RollbackStackResponse::default());
     let browser = Browser::open(fixture::connect(&fake, "ada")).await;
     (fake, browser)
+}
+
+/// Returns the last line of a change's response.
+async fn outcome(response: Response) -> Value {
+    assert_eq!(response.status(), StatusCode::OK);
+    serde_json::from_str(text(response).await.trim_end().lines().last().unwrap()).unwrap()
 }
 
 fn updates(fake: &FakeCluster) -> Vec<wire::UpdateServiceRequest> {
@@ -50,7 +64,7 @@ fn updates(fake: &FakeCluster) -> Vec<wire::UpdateServiceRequest> {
 async fn no_action_works_without_a_session_from_another_site_or_by_a_link() {
     let (fake, browser) = open().await;
     let anonymous = Browser { routes: browser.routes.clone(), cookie: String::new() };
-    for path in ACTIONS {
+    for path in ACTIONS.into_iter().chain(["/api/explain", "/api/tasks/t1/access"]) {
         assert_eq!(anonymous.post(path, BODY).await.status(), StatusCode::UNAUTHORIZED, "{path}");
         assert_eq!(browser.get(path).await.status(), StatusCode::METHOD_NOT_ALLOWED, "{path}");
         let foreign = Request::post(path)
@@ -68,13 +82,14 @@ async fn no_action_works_without_a_session_from_another_site_or_by_a_link() {
 #[tokio::test]
 async fn every_action_passes_on_the_managers_refusal() {
     let (fake, browser) = open().await;
-    for path in ACTIONS {
+    let paths = || ACTIONS.into_iter().chain(["/api/explain"]);
+    for path in paths() {
         assert_eq!(browser.post(path, BODY).await.status(), StatusCode::OK, "{path}");
     }
-    for method in fixture::CHANGES {
+    for method in fixture::CHANGES.into_iter().chain(["RollbackStack"]) {
         fake.set_error(method, Status::permission_denied("ask an operator"));
     }
-    for path in ACTIONS {
+    for path in paths() {
         let response = browser.post(path, BODY).await;
         assert_eq!(response.status(), StatusCode::FORBIDDEN, "{path}");
         assert!(text(response).await.contains("ask an operator"), "{path}");
@@ -123,7 +138,7 @@ async fn another_image_is_checked_and_resolved_again_and_warnings_are_shown() {
     let invalid = browser.post("/api/services/s1/image", r#"{"image": "NGINX"}"#).await;
     assert_eq!(invalid.status(), StatusCode::BAD_REQUEST);
     let response = browser.post("/api/services/s1/image", BODY).await;
-    assert_eq!(text(response).await, r#"["it is stopped"]"#);
+    assert_eq!(outcome(response).await["notes"][0], "it is stopped");
     let request = updates(&fake).remove(0);
     assert!(request.resolve_image);
     let image = request.spec.unwrap().task.unwrap().image.unwrap();
@@ -160,7 +175,6 @@ async fn a_backup_names_its_volume_and_no_removal_is_forced() {
 #[tokio::test]
 async fn looking_at_the_rollback_of_a_stack_changes_nothing() {
     let (fake, browser) = open().await;
-    fake.set_response("RollbackStack", &wire::RollbackStackResponse::default());
     assert_eq!(browser.get("/api/stacks/shop/releases/3/changes").await.status(), StatusCode::OK);
     assert_eq!(
         browser.post("/api/stacks/shop/releases/3/rollback", "{}").await.status(),
