@@ -5,7 +5,6 @@ import { remove } from './actions.js';
 import { buttons, facts, link, list, masked, missing, pairs, serviceLinks, stackLink, table, time } from './components.js';
 import { remote, withRemote } from './remote.js';
 import { changeFile } from './repairs.js';
-import { withPreview } from './dialog.js';
 import { find } from './store.js';
 import { bytes } from './format.js';
 
@@ -44,10 +43,9 @@ export const file = (kind) => (target) => {
   const found = find(data, target);
   if (!found) return missing(TITLES[kind]);
   const { id } = found;
-  const change = () => (kind === 'config' ? withPreview(`configs/${id}/data`, ([inUse]) => changeFile(kind, found, inUse)) : changeFile(kind, found));
   return {
     title: found.name,
-    aside: buttons(found, [['Change', change], ['Remove', remove(kind)]]),
+    aside: buttons(found, [['Change', () => changeFile(kind, found)], ['Remove', remove(kind)]]),
     content: [
       facts([
         ['Used by', usedBy(found, Infinity)],

@@ -1,7 +1,8 @@
 // A shell in a task. The console interprets its output; this draws the rows, and sends the keys.
 
 import { h } from './dom.js';
-import { address, command } from './components.js';
+import { address, command, prose } from './components.js';
+import { check } from './dialog.js';
 import { icon } from './icons.js';
 import { encode, isCopy, pasted } from './keys.js';
 
@@ -67,9 +68,16 @@ class Shell extends HTMLElement {
     this.replaceChildren(h('div.terminal', { onkeydown: (event) => this.press(event) }, this.view, this.input), h('div.keys', {}, KEYS.map(key)), this.status);
     this.resizes = new ResizeObserver(() => this.socket?.readyState === WebSocket.OPEN && this.socket.send(JSON.stringify(this.size())));
     this.resizes.observe(this.view);
-    this.offer('It runs as the task\'s user, and its start and end are in the audit log.', 'Open a shell');
-    if (requested === this.getAttribute('target')) this.open();
+    this.begin(requested === this.getAttribute('target'));
     requested = null;
+  }
+
+  async begin(isRequested) {
+    this.status.replaceChildren(h('span.quiet', {}, 'Checking…'));
+    const { refusal } = await check(`tasks/${this.getAttribute('target')}/access`).catch((error) => ({ refusal: error.message }));
+    if (refusal) this.status.replaceChildren(h('span.says', {}, prose(refusal)));
+    else if (isRequested && this.isConnected) this.open();
+    else this.offer('It runs as the task\'s user, and its start and end are in the audit log.', 'Open a shell');
   }
 
   disconnectedCallback() {

@@ -37,7 +37,7 @@ function variable(service, spec, [name, value = '']) {
   const secrets = spec.secret_variables.filter(({ reference }) => value.includes(reference));
   return h('div', { 'data-key': name }, h('dt', {}, h('code', {}, name)),
     h('dd', {}, mayReadValues() ? [h('code', {}, value && masked(value, MASK)), secrets.map(secretLink)] : hidden()),
-    buttons(service, [['Change', () => setVariable(service, name, value, secrets)], ['Remove', () => removeVariable(service, name)]]));
+    buttons(service, [['Change', () => setVariable(service, name, spec.secret_variables)], ['Remove', () => removeVariable(service, name)]]));
 }
 
 /** @param {Service} service @param {Spec} spec */
