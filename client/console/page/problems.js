@@ -21,16 +21,19 @@ const MUTE_HOURS = [[1, '1 hour'], [8, '8 hours'], [24, '1 day'], [168, '1 week'
 /** @param {Problem} problem */
 const mute = ({ key, title, muted }) => confirm({
   title: muted ? 'Unmute this problem?' : 'Mute this problem?',
-  text: `${title}. ${muted ? 'It causes notifications again.' : 'It stays in the list, but nobody is notified unless it gets worse.'}`,
-  fields: muted ? [] : [
-    { name: 'For', tag: 'select', content: MUTE_HOURS.map(([value, text]) => h('option', { value }, text)) },
-    { name: 'Reason (optional)', input: { maxlength: 300 } },
-  ],
-  line: (hours, reason) => (muted ? `weft problem unmute ${quoted(key)}` : `weft problem mute ${quoted(key)} --for ${hours}h${reason && ` --reason=${quoted(reason)}`}`),
   yes: muted ? 'Unmute' : 'Mute',
   path: 'problems/mute',
-  body: (hours, reason) => ({ key, duration_ms: muted ? 0 : Number(hours) * 3_600_000, reason }),
-  done: () => `The problem is ${muted ? 'no longer ' : ''}muted.`,
+  known: { key, duration_ms: 0 },
+  form: () => ({
+    text: `${title}. ${muted ? 'It causes notifications again.' : 'It stays in the list, but nobody is notified unless it gets worse.'}`,
+    fields: muted ? [] : [
+      { name: 'For', tag: 'select', content: MUTE_HOURS.map(([value, text]) => h('option', { value }, text)) },
+      { name: 'Reason (optional)', input: { maxlength: 300 } },
+    ],
+    line: (hours, reason) => (muted ? `weft problem unmute ${quoted(key)}` : `weft problem mute ${quoted(key)} --for ${hours}h${reason && ` --reason=${quoted(reason)}`}`),
+    body: (hours = 0, reason = '') => ({ duration_ms: Number(hours) * 3_600_000, reason }),
+    done: () => `The problem is ${muted ? 'no longer ' : ''}muted.`,
+  }),
 });
 
 /** @param {Problem} problem */

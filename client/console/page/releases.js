@@ -3,10 +3,8 @@
 
 import { h } from './dom.js';
 import { buttons, empty, link, prose, state, time } from './components.js';
-import { confirm, notify, quoted, withPreview } from './dialog.js';
+import { confirm, quoted } from './dialog.js';
 import { icon } from './icons.js';
-import { request } from './store.js';
-import { sleep } from './stream.js';
 
 /** @type {Record<string, Health>} The states in which a release has ended. */
 const ENDED = { succeeded: 'good', paused: 'bad', 'rolled-back': 'bad', superseded: 'past', cancelled: 'past' };
@@ -19,41 +17,24 @@ export const releaseState = (name) => state(ENDED[name] ?? 'working', name.repla
 /** @param {Change[]} changes */
 const changeList = (changes) => h('ul.changed', {}, changes.map(({ action, service, keys }) => h('li', {}, `${action} `, h('b', {}, service), keys.map((key) => [' ', h('code', {}, key)]))));
 
-/** @param {string} stack @param {number} number @param {import('./dialog.js').Report} report */
-async function follow(stack, number, report) {
-  report(`Starting release ${number}…`);
-  for (;; await sleep(1_000)) {
-    /** @type {Release[]} */
-    const all = await request(releasesPath(stack)).catch((error) => {
-      if (error.status < 500) throw error;
-      report(`${error.message}; trying again`);
-      return [];
-    });
-    const release = all.find((one) => one.number === number);
-    if (release?.state === 'succeeded') return;
-    if (!release) continue;
-    const text = [`Release ${number}: ${release.state.replace('-', ' ')}`, ...release.reasons];
-    if (ENDED[release.state]) throw new Error(text.join('; '));
-    report([...text, ...release.progress].join('\n'));
-  }
-}
+/** @param {Release} release @param {number} newest */
+export const canReturn = (release, newest) => release.can_return && release.number < newest;
 
 /** @param {string} stack @param {number} number 0 for the last good release before the current one. */
-export const rollBackStack = (stack, number) => withPreview(`stacks/${encodeURIComponent(stack)}/releases/${number}/changes`, ({ to, changes, warnings }) => (changes.length ? confirm({
-  title: `Roll ${stack} back to release ${to}?`,
-  text: 'Its services get the images, secrets and settings of that release. Data and replica counts stay as they are, and no job runs again.',
-  more: [changeList(changes), warnings.map((/** @type {string} */ warning) => h('p.says.calm', {}, warning))],
-  line: () => `weft stack rollback ${quoted(stack)} ${to}`,
+export const rollBackStack = (stack, number) => confirm({
+  title: `Roll ${stack} back${number ? ` to release ${number}` : ''}?`,
   yes: 'Roll back',
   danger: true,
-  path: `stacks/${encodeURIComponent(stack)}/releases/${to}/rollback`,
-  send: async (path, body, report) => {
-    const { release, notes } = await request(path, body);
-    if (release) await follow(stack, release, report);
-    return notes;
-  },
-  done: () => `${stack} runs release ${to} again.`,
-}) : notify(`${stack} already has the content of release ${to}.`)));
+  path: `stacks/${encodeURIComponent(stack)}/releases/${number}/rollback`,
+  preview: `stacks/${encodeURIComponent(stack)}/releases/${number}/changes`,
+  form: (_, { to, changes, warnings }) => ({
+    text: `Its services get the images, secrets and settings of release ${to}. Data and replica counts stay as they are, and no job runs again.`,
+    more: [changes.length > 0 && changeList(changes), warnings.map((/** @type {string} */ warning) => h('p.says.calm', {}, warning))],
+    mistake: () => !changes.length && `${stack} already has the content of release ${to}.`,
+    line: () => `weft stack rollback ${quoted(stack)} ${to}`,
+    done: () => `${stack} runs release ${to} again.`,
+  }),
+});
 
 /** @param {string} stack @param {Release[]} releases @param {number} [newest] The number of the stack's newest release. */
 export function releaseList(stack, releases, newest = releases[0]?.number) {
@@ -66,5 +47,5 @@ export function releaseList(stack, releases, newest = releases[0]?.number) {
       changeList(release.changes),
       [...release.reasons, ...ENDED[release.state] ? [] : release.progress].map((text) => h('p', {}, prose(text))),
       release.task && link('tasks', release.task, 'Logs of the failed task', 'logs')),
-    release.can_return && release.number < newest && buttons(stack, [['Roll back to this', () => rollBackStack(stack, release.number)]]))));
+    canReturn(release, newest) && buttons(stack, [['Roll back to this', () => rollBackStack(stack, release.number)]]))));
 }

@@ -6,7 +6,7 @@ import { buttons, byHealth, command, excerpt, joined, list, networkLink, problem
 import { logs } from './logs.js';
 import { gone, outside } from './missing.js';
 import { problemList } from './problems.js';
-import { releaseList, releasesPath, rollBackStack } from './releases.js';
+import { canReturn, releaseList, releasesPath, rollBackStack } from './releases.js';
 import { stackMap } from './stack-map.js';
 import { timeline } from './timeline.js';
 import { number, plural } from './format.js';
@@ -90,9 +90,11 @@ export function stack(name, tab) {
     ['releases', () => withRemote(releasesPath(name), (rows) => releaseList(name, rows))],
     ['history', () => timeline({ stack: name })],
   ]);
+  const releases = remote(releasesPath(name)).data ?? [];
+  const hasEarlier = releases.some((release) => canReturn(release, releases[0].number));
   return {
     title: name,
-    aside: found && [state(found.health, found.status), buttons(name, [['Roll back', () => rollBackStack(name, 0)]])],
+    aside: found && [state(found.health, found.status), buttons(name, [hasEarlier && ['Roll back', () => rollBackStack(name, 0)]])],
     content: [tabs('stacks', name, tab, [...views.keys()]), (views.get(tab) ?? views.get('status'))()],
   };
 }

@@ -70,7 +70,7 @@ export async function stream(path, { take, opened = () => {}, signal, body, endl
       document.addEventListener('visibilitychange', release, { signal: stop.signal });
       release();
     }
-    const response = await fetch(path, { signal: stop.signal, ...body && { method: 'POST', body: JSON.stringify(body) } });
+    const response = await fetch(path, { signal: stop.signal, ...body && { method: 'POST', body: body instanceof Blob ? body : JSON.stringify(body) } });
     if (!response.ok || !response.body) throw await failure(response);
     opened();
     const reader = response.body.getReader();

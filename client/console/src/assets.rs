@@ -67,6 +67,7 @@ pub(crate) const FILES: &[File] = &[
     file!("problems.js", SCRIPT),
     file!("timeline.js", SCRIPT),
     file!("dialog.js", SCRIPT),
+    file!("fields.js", SCRIPT),
     file!("repairs.js", SCRIPT),
     file!("stack-map.js", SCRIPT),
     file!("releases.js", SCRIPT),

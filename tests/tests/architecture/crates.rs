@@ -55,7 +55,7 @@ const CRATES: &[(&str, &[&str])] = &[
     ("worker/wireguard", &["kernel", "tun"]),
     ("worker/tun", &[]),
     ("worker/snapshot", &[]),
-    ("client", &["proto", "pki", "units"]),
+    ("client", &["proto", "pki", "units", "deploy"]),
     (
         "client/cli",
         &[
