@@ -18,4 +18,5 @@ mod shortages;
 mod slow_starts;
 pub(super) mod stack;
 mod stuck_nodes;
+mod unavailable_nodes;
 mod verdicts;
