@@ -32,6 +32,9 @@ pub fn behind(
     let mut response = lagging(state, &service, applied);
     response.absent_tasks = left_out_nodes::wanted_tasks(state, &service);
     response.warnings.extend(left_out_nodes::warnings(state, &service));
+    if let Some(failure) = left_out_nodes::failure(state, &service) {
+        response.failure = failure;
+    }
     Ok(response)
 }
 

@@ -1,11 +1,12 @@
 //! Finds the nodes that a change of a global service or job does not reach for now. Nobody waits for
-//! them.
+//! them, so a change that reaches no other node fails.
 
 use std::collections::BTreeSet;
 use weft_core::orchestrator;
 use weft_core::store::State;
 use weft_deploy::progress::leaves_out;
-use weft_proto::object::{NodeState, Service, Task, abbreviate_names};
+use weft_proto::object::{Node, NodeState, Service, Task, abbreviate_names};
+use weft_proto::spec::Mode;
 
 /// Checks whether a task is on such a node.
 pub(crate) fn has(state: &State, service: &Service, task: &Task) -> bool {
@@ -28,6 +29,34 @@ pub(crate) fn completions<'a>(state: &'a State, service: &Service) -> Vec<&'a Ta
         .filter(|task| service.is_completed_by(task))
         .filter(|task| task.node.is_some_and(|node| nodes.remove(&node)))
         .collect()
+}
+
+/// Returns the failure of a global service that only such nodes could run, and that none of them does. If
+/// no node could at all, it may be meant for nodes that join later.
+pub(crate) fn failure(state: &State, service: &Service) -> Option<String> {
+    if service.spec.mode != Mode::Global || service.stopped {
+        return None;
+    }
+    let spec = &service.spec.task;
+    let eligible: Vec<&Node> = state
+        .nodes()
+        .map(|node| &**node)
+        .filter(|node| orchestrator::may_run_on(node, spec))
+        .collect();
+    if eligible.is_empty() || !eligible.iter().all(|node| leaves_out(service, node)) {
+        return None;
+    }
+    let runs = orchestrator::running_tasks(state, service.id).any(|task| task.spec == *spec);
+    let has_completed =
+        state.tasks_of_service(service.id).any(|task| service.is_completed_by(task));
+    (!runs && !has_completed).then(|| {
+        let hosts =
+            abbreviate_names(eligible.iter().map(|node| node.description.hostname.as_str()));
+        format!(
+            "no task runs this version, since all nodes that could are paused or down ({hosts}): \
+             bring one back and make it active, or drain them to do without the service"
+        )
+    })
 }
 
 /// Says where the change has not taken effect.

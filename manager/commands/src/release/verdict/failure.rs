@@ -4,6 +4,7 @@ use super::follows_its_owner;
 use crate::release::verdict::Verdict;
 use crate::release::verdict::facts::Facts;
 use crate::release::{members, step_tasks};
+use crate::service::left_out_nodes;
 use std::collections::BTreeSet;
 use weft_core::network::left_ports::LeftPorts;
 use weft_core::orchestrator::failure_reason;
@@ -16,8 +17,9 @@ use weft_proto::spec::FailureAction;
 use weft_proto::task_state::TaskState;
 
 /// The first one that applies gives the error.
-const RULES: [fn(&Facts<'_>) -> Option<String>; 7] = [
+const RULES: [fn(&Facts<'_>) -> Option<String>; 8] = [
     update_has_paused,
+    reaches_no_node,
     attempts_are_used_up,
     new_task_has_ended,
     task_gets_no_node,
@@ -54,6 +56,11 @@ pub(super) fn own_service<'a>(
 fn update_has_paused(facts: &Facts<'_>) -> Option<String> {
     let has_paused = is_paused(facts.service) && facts.progress.failure.is_some();
     facts.service.update.as_ref().filter(|_| has_paused).map(|update| update.message.clone())
+}
+
+/// All nodes of a global service are paused or down. That never stands in the way of a rollback.
+fn reaches_no_node(facts: &Facts<'_>) -> Option<String> {
+    left_out_nodes::failure(facts.state, facts.service).filter(|_| !facts.release.goes_back())
 }
 
 /// Outside an update, a replica gets several attempts, since it may have started before its database.
