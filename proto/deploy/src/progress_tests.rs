@@ -1,6 +1,8 @@
 use super::{Goal, Progress};
 use weft_proto::fixture::web::{service, task};
-use weft_proto::object::{Service, Task, UpdateState, UpdateStatus};
+use weft_proto::object::{
+    JobRun, RunRecord, RunResult, RunTrigger, Service, Task, UpdateState, UpdateStatus,
+};
 use weft_proto::reason::TaskReason;
 use weft_proto::spec::{Mode, RestartCondition};
 use weft_proto::task_state::{DesiredState, TaskState};
@@ -282,7 +284,7 @@ fn a_job_is_complete_when_all_its_slots_are() {
     let mut job = service(2);
     job.spec.mode = Mode::ReplicatedJob { completions: 2, max_concurrent: 0 };
     job.spec.task.restart.condition = RestartCondition::OnFailure;
-    job.run = Some(weft_proto::object::JobRun::new(2));
+    job.run = Some(JobRun::new(2));
     let at = |slot, number, iteration, state| {
         let mut task = task(&job, slot, number, state);
         task.iteration = iteration;
@@ -305,8 +307,8 @@ fn a_job_is_complete_when_all_its_slots_are() {
 fn a_job_that_waits_for_its_next_time_is_not_waited_for() {
     let mut job = service(3);
     job.spec.mode = Mode::ReplicatedJob { completions: 3, max_concurrent: 0 };
-    let run = weft_proto::object::JobRun::new(1);
-    job.run = Some(weft_proto::object::JobRun { closed: true, ..run });
+    let run = JobRun::new(1);
+    job.run = Some(JobRun { closed: true, ..run });
     let mut done = task(&job, 1, 1, TaskState::Complete);
     let mut gave_up = task(&job, 2, 2, TaskState::Failed);
     (done.iteration, gave_up.iteration) = (1, 1);
@@ -320,10 +322,10 @@ fn a_scheduled_run_counts_only_for_the_command_that_has_started_it() {
     job.spec.mode = Mode::ReplicatedJob { completions: 1, max_concurrent: 0 };
     job.spec.task.restart.condition = RestartCondition::None;
     job.spec.schedule = Some("0 3 * * *".parse().unwrap());
-    let forced = weft_proto::object::JobRun::new(2);
+    let forced = JobRun::new(2);
     for state in [TaskState::Pending, TaskState::Running, TaskState::Failed] {
         let tasks = [Task { iteration: 2, ..task(&job, 1, 1, state) }];
-        job.run = Some(weft_proto::object::JobRun { started: Timestamp::from_millis(1), ..forced });
+        job.run = Some(JobRun { started: Timestamp::from_millis(1), ..forced });
         let foreign = evaluate(&job, &tasks);
         assert!(foreign.is_converged() && foreign.failure.is_none(), "{foreign:?}");
         assert_eq!(foreign.line(), "its next scheduled run gets this version");
@@ -333,6 +335,25 @@ fn a_scheduled_run_counts_only_for_the_command_that_has_started_it() {
         assert!(!own.is_complete());
         assert_eq!(own.failure.is_some(), state == TaskState::Failed);
     }
+}
+
+#[test]
+fn a_run_that_is_closed_at_its_time_limit_fails_the_command_that_has_started_it() {
+    let mut job = service(1);
+    job.spec.mode = Mode::GlobalJob;
+    job.spec.schedule = Some("0 3 * * *".parse().unwrap());
+    let started = Timestamp::from_millis(1);
+    job.run = Some(JobRun { started, closed: true, ..JobRun::new(2) });
+    let goal = Goal { wanted: 2, started_run: true, ..Goal::of(&job) };
+    let done = [Task { iteration: 2, ..task(&job, 1, 1, TaskState::Complete) }];
+    let mut fails = |result, tasks: &[Task]| {
+        job.runs = vec![RunRecord { result, ..RunRecord::new(2, RunTrigger::Manual, started) }];
+        super::evaluate(&job, tasks, &goal).failure.is_some()
+    };
+    assert!(fails(RunResult::Incomplete, &[]), "it ran on no node");
+    assert!(fails(RunResult::TimedOut, &done));
+    assert!(!fails(RunResult::Incomplete, &done), "the other node was away");
+    assert!(!fails(RunResult::Succeeded, &done));
 }
 
 #[test]
