@@ -4,7 +4,7 @@ use crate::replica::{self, ATTEMPTS, ended_badly};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use weft_proto::TaskId;
-use weft_proto::object::{Node, NodeState, Service, Task, UpdateState};
+use weft_proto::object::{Node, NodeState, RunResult, Service, Task, UpdateState};
 use weft_proto::plain_text::one_line;
 use weft_proto::reason::TaskReason;
 use weft_proto::spec::{Availability, Mode, RestartCondition};
@@ -228,9 +228,27 @@ pub fn evaluate<'a>(
     if service.run.is_some_and(|run| run.closed) {
         // No more tasks start in this run, as after a rollback.
         progress.total = progress.done.len();
-        (progress.reasons, progress.failure) = (Vec::new(), None);
+        progress.reasons.clear();
+        progress.failure = failure_of_closed_run(service, &progress);
     }
     progress
+}
+
+/// Says why the closed run of a scheduled job has not done its work.
+fn failure_of_closed_run(job: &Service, progress: &Progress) -> Option<String> {
+    let run = job.run.filter(|_| job.spec.schedule.is_some())?;
+    let record = job.runs.iter().find(|record| record.number == run.iteration)?;
+    match record.result {
+        RunResult::TimedOut => Some(format!("its run was stopped: {}", one_line(&record.reason))),
+        RunResult::Incomplete if progress.done.is_empty() => {
+            Some("its run has ended without a task on any node".to_owned())
+        }
+        RunResult::Running
+        | RunResult::Succeeded
+        | RunResult::Failed
+        | RunResult::Stopped
+        | RunResult::Incomplete => None,
+    }
 }
 
 /// Stops waiting for the replicas that get no node, up to the number that was missing before.
