@@ -52,6 +52,21 @@ fn a_stopped_container_does_not_count_as_running() {
 }
 
 #[test]
+fn an_update_that_waits_for_a_stopped_container_says_how_to_go_on_and_does_not_time_out() {
+    let mut service = service(1);
+    let mut held = task(&service, 1, 1, TaskState::Running);
+    held.status.set_message(TaskReason::Stopped.with("stopped"));
+    service.spec.task.command = vec!["v2".to_owned()];
+    let tasks = [held];
+    assert_eq!(
+        evaluate(&service, &tasks).line(),
+        "0/1 tasks running; waiting for web.1: stopped; \"weft service restart web\" goes on at once"
+    );
+    let much_later = Timestamp::from_millis(i64::MAX);
+    assert!(crate::replica::is_working(&tasks, service.meta.updated_at, much_later));
+}
+
+#[test]
 fn many_reasons_are_truncated() {
     let service = service(5);
     let tasks: Vec<Task> =

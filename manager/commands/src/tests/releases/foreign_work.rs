@@ -5,7 +5,6 @@ use crate::tests::world::World;
 use weft_core::fixture;
 use weft_proto::command::Change;
 use weft_proto::object::{JobRun, NodeState};
-use weft_proto::reason::TaskReason;
 use weft_proto::spec::{Availability, Mode, RestartCondition};
 use weft_proto::wire;
 
@@ -134,23 +133,4 @@ fn a_broken_service_that_a_release_leaves_alone_holds_back_and_undoes_nothing() 
     world.pass(45);
     assert_eq!(world.deploy(stack("v2")), "paused");
     assert!(world.running().contains("web:v2"), "{}", world.running());
-}
-
-#[test]
-fn a_release_waits_until_a_backup_tool_has_started_a_container_again() {
-    let mut world = World::with(vec![plain("db", "v1")]);
-    let set_reason = |world: &mut World, reason| {
-        let mut task = world.live().remove(0);
-        task.status.reason = reason;
-        world.write(vec![Change::update(task)]);
-    };
-    set_reason(&mut world, Some(TaskReason::Stopped));
-    world.submit(request(vec![plain("db", "v2")])).unwrap();
-    world.pass(60);
-    assert_eq!(world.running(), "db:v1");
-    assert!(world.release(2).steps[0].progress.starts_with("waiting for db.1"));
-
-    set_reason(&mut world, None);
-    assert_eq!(world.outcome(2), "succeeded");
-    assert_eq!(world.running(), "db:v2");
 }

@@ -17,6 +17,7 @@ mod shared_network;
 mod shortages;
 mod slow_starts;
 pub(super) mod stack;
+mod stopped_containers;
 mod stuck_nodes;
 mod unavailable_nodes;
 mod verdicts;
