@@ -382,7 +382,9 @@ fn evaluate_slot(
     }
     for task in tasks.iter().filter(|task| !task.status.state.is_terminal()) {
         let runs = task.status.state == TaskState::Running;
-        if !task.is_wanted() || task.moving || !(current(task) || runs) {
+        if !current(task) && replica::delays_change(service, task) {
+            progress.reasons.push(waiting_for_start(task));
+        } else if !task.is_wanted() || task.moving || !(current(task) || runs) {
             progress.surplus += 1;
         } else if !current(task) {
             progress.outdated += 1;
@@ -468,6 +470,12 @@ fn failure(service: &Service, failed: &[&Task], patient: bool) -> Option<String>
             ""
         };
     Some(format!("{} ended {times}: {}{advice}", last.name(), why(last)))
+}
+
+/// Says that a change waits for a task that [delays](replica::delays_change) it, and how to go on.
+pub fn waiting_for_start(task: &Task) -> String {
+    let name = &task.service_name;
+    format!("waiting for {}; \"weft service restart {name}\" goes on at once", reason(task))
 }
 
 /// Says why a task is not running, as in `web.1: exit code 1`.

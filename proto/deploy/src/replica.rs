@@ -49,15 +49,26 @@ pub fn is_within_start(task: &Task, now: Timestamp) -> bool {
     task.is_wanted() && is_starting && now.since(task.status.at) < start_deadline(task)
 }
 
-/// Checks whether a service gets ahead although no count rises: a task of a job runs, or a task is
-/// starting and still has time. The next attempt after a failure `since` the change is no progress.
+/// Checks whether a change of a service must wait for a task, because its container is stopped for now. A
+/// new one would write to its data, of which a tool may be making a backup. A restart does not wait.
+pub fn delays_change(service: &Service, task: &Task) -> bool {
+    let is_restarted = service.spec.task.force_update > task.spec.force_update;
+    is_held(task) && !is_restarted
+}
+
+fn is_held(task: &Task) -> bool {
+    task.is_wanted() && task.status.is_held()
+}
+
+/// Checks whether a service gets ahead although no count rises: a task of a job runs, or a task is held
+/// or starting, and still has time. The next attempt after a failure `since` the change is no progress.
 pub fn is_working<T: Borrow<Task>>(tasks: &[T], since: Timestamp, now: Timestamp) -> bool {
     let mut tasks = tasks.iter().map(Borrow::borrow);
     let works = |task: &Task| {
         // A job never passes a health check that its image has for a server.
         let runs_job =
             task.iteration > 0 && task.is_wanted() && task.status.state >= TaskState::Starting;
-        runs_job || is_within_start(task, now)
+        runs_job || is_held(task) || is_within_start(task, now)
     };
     !tasks.clone().any(|task| task.has_failed() && task.status.at > since) && tasks.any(works)
 }

@@ -6,6 +6,7 @@ use crate::release::{members, start, step_tasks, verdict};
 use std::collections::{BTreeMap, BTreeSet};
 use weft_core::releases::{is_good, obstacle};
 use weft_core::store::State;
+use weft_deploy::progress::waiting_for_start;
 use weft_deploy::replica;
 use weft_proto::object::{
     Direction, ReleaseKind, ReleaseState, ReleaseStep, StackRelease, StepAction, StepGoal,
@@ -188,7 +189,7 @@ fn step(
     } else if step.state == StepState::Pending
         && let Some(held) = step_tasks::held(state, step)
     {
-        listing.progress = format!("waiting for {}: {}", held.name(), held.status.message);
+        listing.progress = waiting_for_start(held);
     }
     listing
 }

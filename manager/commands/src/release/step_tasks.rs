@@ -6,6 +6,7 @@ use std::sync::Arc;
 use weft_core::orchestrator;
 use weft_core::store::State;
 use weft_deploy::plan::{ended_in_failure, is_repeated};
+use weft_deploy::replica::delays_change;
 use weft_proto::object::{NodeState, ReleaseStep, Service, Task, UpdateState};
 use weft_proto::reason::TaskReason;
 use weft_proto::spec::RestartCondition;
@@ -69,10 +70,10 @@ pub(super) fn is_working(state: &State, step: &ReleaseStep) -> bool {
     })
 }
 
-/// Returns a task whose container is stopped for now. A new one would write to its data, of which a tool
-/// may be making a backup.
+/// Returns a task that a step must wait for, because its container is stopped for now.
 pub(super) fn held<'a>(state: &'a State, step: &ReleaseStep) -> Option<&'a Task> {
-    tasks(state, step.id).into_iter().find(|task| task.is_wanted() && task.status.is_held())
+    let service = state.service(step.id)?;
+    tasks(state, step.id).into_iter().find(|task| delays_change(service, task))
 }
 
 /// Checks whether a task that a step has caused may have executed its command.

@@ -139,6 +139,12 @@ impl SlotReconciler<'_, '_> {
         for (task, reason) in &tasks.surplus {
             self.builder.end(task, DesiredState::Shutdown, reason);
         }
+        if tasks.outdated.iter().any(|old| old.delays_update(self.service))
+            && tasks.current.iter().all(|new| new.replaces.is_some())
+        {
+            self.await_end_of_hold(tasks);
+            return Reconciled::Done;
+        }
         if !tasks.current.is_empty() {
             self.dismiss_ended(slot);
         }
@@ -151,6 +157,16 @@ impl SlotReconciler<'_, '_> {
             (None, true) => self.start_missing(slot, tasks),
         }
         Reconciled::Done
+    }
+
+    /// Keeps a task whose container is stopped. A replacement that waited that long would miss its
+    /// deadline, so another is prepared afterwards.
+    fn await_end_of_hold(&mut self, tasks: &SlotTasks) {
+        for new in &tasks.current {
+            let reason = "the container that it was to replace has been stopped for now";
+            self.builder.end(new, DesiredState::Shutdown, reason);
+        }
+        self.replacing += 1;
     }
 
     /// Stops outdated tasks, since the current one runs.

@@ -263,6 +263,7 @@ impl ServiceSlots {
         let may_update_in_place = outdated && service.spec.task.keeps_tasks_of(&task.spec);
         let is_idle = task.status.state == TaskState::Running
             && task.may_have_run()
+            && !task.status.is_held()
             && !may_update_in_place
             && task.status.at.after(self.inputs.watched_for) <= builder.now
             && history.tasks.iter().all(|other| other.id == task.id || is_over(other))

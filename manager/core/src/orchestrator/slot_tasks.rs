@@ -6,6 +6,7 @@ use crate::orchestrator::plan_builder::SlotKey;
 use crate::orchestrator::slot_history::{SlotHistory, is_current};
 use crate::store::State;
 use std::sync::Arc;
+use weft_deploy::replica::delays_change;
 use weft_proto::object::{Service, Task};
 use weft_proto::spec::ServiceSpec;
 use weft_proto::task_state::TaskState;
@@ -46,6 +47,13 @@ pub(super) enum ReplaceCause {
     Rebalanced,
 }
 
+impl OutdatedTask {
+    /// Returns true if it is not replaced until its stopped container has been started again.
+    pub(super) fn delays_update(&self, service: &Service) -> bool {
+        self.cause == ReplaceCause::SpecChanged && delays_change(service, &self.task)
+    }
+}
+
 impl SlotTasks {
     /// Returns true if tasks are to be replaced, but all of them could stay.
     pub(super) fn could_stay(&self) -> bool {
@@ -84,7 +92,7 @@ impl Slot {
                 }
             };
             let outdated = OutdatedTask { task: task.clone(), cause, why: reason };
-            if serves {
+            if serves || outdated.delays_update(service) {
                 tasks.outdated.push(outdated);
             } else {
                 // It serves no traffic, so it needs no replacement first.
