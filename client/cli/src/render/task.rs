@@ -203,3 +203,24 @@ fn remark(row: &TaskRow, now: Timestamp) -> String {
         (_, _) => error,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use weft_proto::fixture::web::{service, task};
+
+    #[test]
+    fn a_container_that_somebody_has_stopped_is_shown_as_stopped() {
+        let shown = |state, reason| {
+            let mut task = task(&service(1), 1, 1, state);
+            task.status.reason = reason;
+            let now = task.status.at;
+            table(&rows(&[task], &NodeNames::new()), now)
+        };
+        for state in [TaskState::Running, TaskState::Orphaned] {
+            let text = shown(state, Some(TaskReason::Stopped));
+            assert!(text.contains("Stopped") && !text.contains("Orphaned"), "{text}");
+        }
+        assert!(shown(TaskState::Orphaned, None).contains("Orphaned"));
+    }
+}

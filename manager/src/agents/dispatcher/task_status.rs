@@ -198,6 +198,22 @@ mod tests {
     }
 
     #[test]
+    fn each_hold_has_the_age_of_its_stop_also_when_it_is_extended() {
+        let mut task = fixture::task(1, &fixture::service(1, 1)).state(TaskState::Running).at(1);
+        let reports =
+            [(Some("noon"), 5, 5), (Some("one"), 6, 5), (None, 7, 7), (Some("two"), 8, 8)];
+        for (until, at, since) in reports {
+            let mut status =
+                TaskStatus::new(TaskState::Running, Timestamp::from_millis(at), "running");
+            if let Some(until) = until {
+                status.set_message(TaskReason::Stopped.with(until));
+            }
+            task.status = updated_running(&task, &status).unwrap();
+            assert_eq!(task.status.at, Timestamp::from_millis(since));
+        }
+    }
+
+    #[test]
     fn a_start_lasts_until_the_first_port_is_open() {
         let service = fixture::service(1, 1);
         let mut task = Task::new(TaskId::FIRST, service.id, service.spec.name, service.spec.task);
