@@ -42,9 +42,8 @@ pub(super) fn ended(exit: &Exit, limits: &Resources) -> TaskStatus {
 /// finished nor failed, so it counts as orphaned: its restart has no delay and uses no attempt.
 pub(super) fn stopped_by_hand(exit: &Exit) -> TaskStatus {
     TaskStatus {
-        state: TaskState::Orphaned,
-        reason: Some(TaskReason::Stopped),
-        ..failed(reason(&exit.reason), exit.at.into())
+        error: reason(&exit.reason),
+        ..TaskStatus::new(TaskState::Orphaned, exit.at.into(), TaskReason::Stopped.with("stopped"))
     }
 }
 

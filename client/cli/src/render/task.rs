@@ -46,6 +46,9 @@ pub(crate) struct TaskRow {
     /// The message says more than that the task runs.
     #[serde(skip)]
     pub(crate) is_notable: bool,
+    /// Somebody has stopped its container, which no state of a task says.
+    #[serde(skip)]
+    pub(crate) is_stopped: bool,
     /// The message is a reason for waiting.
     #[serde(skip)]
     pub(crate) waits: bool,
@@ -105,6 +108,8 @@ fn row(task: &Task, nodes: &NodeNames, past: bool) -> TaskRow {
         is_notable: task.status.reason == Some(TaskReason::NotListening)
             || task.status.is_held()
             || task.network_task.is_some(),
+        is_stopped: task.status.reason == Some(TaskReason::Stopped)
+            && task.status.state >= TaskState::Running,
         waits: false,
         past,
         whole: false,
@@ -146,7 +151,7 @@ pub(crate) fn table(rows: &[TaskRow], now: Timestamp) -> String {
             format!("{}{}", if row.past { " \\_ " } else { "" }, row.name),
             node(row),
             capitalize(&row.desired_state.to_string()),
-            format!("{} {}", capitalize(&row.state.to_string()), time::ago(now, row.since)),
+            format!("{} {}", current_state(row), time::ago(now, row.since)),
             remark(row, now),
         ]
     };
@@ -161,6 +166,10 @@ pub(crate) fn table(rows: &[TaskRow], now: Timestamp) -> String {
         [id, name, node, desired, state, row.host_ports.join(", "), message]
     };
     table::table(header, rows.iter().map(line))
+}
+
+fn current_state(row: &TaskRow) -> String {
+    if row.is_stopped { "Stopped".to_owned() } else { capitalize(&row.state.to_string()) }
 }
 
 /// Formats the node: its host name, or its ID after its removal.

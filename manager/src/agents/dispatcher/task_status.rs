@@ -138,10 +138,10 @@ fn with_stop_reason(task: &Task, reported: &TaskStatus) -> TaskStatus {
 
 /// Returns the status after a report on the ports or the hold of a task that stays in the state running.
 fn updated_running(task: &Task, reported: &TaskStatus) -> Option<TaskStatus> {
-    // Requests that failed during a hold say nothing about the run that follows it.
-    let runs_again = task.status.is_held() && !reported.is_held();
+    // A hold counts from its stop, and requests that failed during it say nothing about the next run.
+    let stops_or_starts = task.status.is_held() != reported.is_held();
     (task.is_wanted() && reported.updates_running(&task.status)).then(|| TaskStatus {
-        at: if runs_again { reported.at } else { task.status.at },
+        at: if stops_or_starts { reported.at } else { task.status.at },
         dependents_delay: task.status.dependents_delay,
         ..reported.clone()
     })
