@@ -64,19 +64,25 @@ impl TaskTable<Entry> {
         self.with_entry(task, |entry| entry.clone())
     }
 
+    /// Changes the entry of a task, unless it has none.
+    fn change_if_present(&self, task: TaskId, change: impl FnOnce(&mut Entry)) {
+        // The engine's events and answers may arrive after the task was removed, when nothing needs them.
+        let _ = self.with_entry(task, change);
+    }
+
     /// Sets the ID of a container that was only known by its name.
     pub(super) fn set_container_id(&self, task: TaskId, container: String) {
-        let _ = self.with_entry(task, |entry| entry.container = container);
+        self.change_if_present(task, |entry| entry.container = container);
     }
 
     /// Sets the exit that a running task reports, however its container exits.
     pub(super) fn set_outcome(&self, task: TaskId, exit: Exit) {
-        let _ = self.with_entry(task, |entry| entry.outcome = Some(exit));
+        self.change_if_present(task, |entry| entry.outcome = Some(exit));
     }
 
     /// Notes who stops a task, unless somebody else already does.
     pub(super) fn set_stopper(&self, task: TaskId, stopper: Stopper) {
-        let _ = self.with_entry(task, |entry| entry.stopper = entry.stopper.or(Some(stopper)));
+        self.change_if_present(task, |entry| entry.stopper = entry.stopper.or(Some(stopper)));
     }
 
     /// Shows a task as prepared again, if it is still in the `run` that has ended under a hold. Returns
@@ -99,7 +105,7 @@ impl TaskTable<Entry> {
     /// Shows a task as running although it has ended, so that no successor starts next to it. It
     /// keeps its exit, or gets `unknown` if that was missed.
     pub(super) fn set_running_again(&self, task: TaskId, running: TaskObservation, unknown: Exit) {
-        let _ = self.with_entry(task, |entry| {
+        self.change_if_present(task, |entry| {
             let first = std::mem::replace(&mut entry.observation, running);
             entry.outcome.get_or_insert(first.exit().cloned().unwrap_or(unknown));
         });
@@ -108,7 +114,7 @@ impl TaskTable<Entry> {
 
     /// Sets the health check of a task's image.
     pub(super) fn set_health(&self, task: TaskId, health: Option<HealthCheck>) {
-        let _ = self.with_entry(task, |entry| entry.health = Some(health));
+        self.change_if_present(task, |entry| entry.health = Some(health));
         self.notify();
     }
 
