@@ -38,10 +38,19 @@ impl Client {
         request: &Q,
         call: impl AsyncFn(&mut Control, Q) -> Result<Response<T>, Status>,
     ) -> Result<T, RequestError> {
+        self.repeat_request(Effect::Reads, request, call).await
+    }
+
+    async fn repeat_request<Q: Clone, T>(
+        &self,
+        effect: Effect,
+        request: &Q,
+        call: impl AsyncFn(&mut Control, Q) -> Result<Response<T>, Status>,
+    ) -> Result<T, RequestError> {
         let call = &call;
         let attempt =
             |mut control: Control| async move { call(&mut control, request.clone()).await };
-        self.repeat(Effect::Reads, attempt).await
+        self.repeat(effect, attempt).await
     }
 
     async fn repeat<T, F>(
@@ -90,8 +99,7 @@ impl Client {
         request: &Q,
         call: impl AsyncFn(&mut Control, Q) -> Result<Response<T>, Status>,
     ) -> Result<T, RequestError> {
-        let call = &call;
-        self.retry(|mut control| async move { call(&mut control, request.clone()).await }).await
+        self.repeat_request(Effect::Changes, request, call).await
     }
 }
 
