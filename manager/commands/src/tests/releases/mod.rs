@@ -1,5 +1,6 @@
 //! Tests releases, from the request to the tasks that run.
 
+mod authors;
 mod clocks;
 mod data;
 mod foreign_work;

@@ -16,6 +16,7 @@ use std::time::Duration;
 use weft_core::fixture::{TestStore, cluster};
 use weft_core::store::View;
 use weft_core::transaction::Decision;
+use weft_proto::audit::Actor;
 use weft_proto::command::{Change, Command, Conflict};
 use weft_proto::object::{Cluster, Node, Object, Task};
 use weft_proto::time::Timestamp;
@@ -44,6 +45,8 @@ pub(super) struct World {
     pub(super) started: Vec<Task>,
     /// For each restore by hand: the time and the target that its user has named.
     pub(super) asked: BTreeMap<String, (Option<Timestamp>, bool)>,
+    /// Who makes the next commit, for the audit log.
+    pub(super) actor: Option<Actor>,
     pub(super) violations: Vec<String>,
     /// What was stored although the previous release would drop it.
     pub(super) early_writes: Vec<String>,
@@ -86,7 +89,7 @@ impl World {
         }
         self.outside.now = self.now().after(Duration::from_millis(1));
         let (before, id) = (self.view(), CommandId::from_entropy(self.outside.number().into()));
-        let command = Command { id, at: self.now(), changes, actor: None };
+        let command = Command { id, at: self.now(), changes, actor: self.actor.take() };
         self.store.apply(before.revision() + 1, &command)?;
         if !self.view().is_finalized()
             && let Err(early) = weft_core::upgrade::check_changes(&before, &command.changes)

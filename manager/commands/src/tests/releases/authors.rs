@@ -1,0 +1,37 @@
+//! Tests who is named for the removal of a single service.
+
+use super::stack::plain;
+use crate::service;
+use crate::tests::world::World;
+use weft_core::caller::Scope;
+use weft_proto::audit::Actor;
+
+fn shop() -> World {
+    World::with(["web", "worker", "mailer"].map(|name| plain(name, "v1")).into())
+}
+
+fn remove(world: &mut World, name: &str, identity: &str) {
+    let (identity, call) = (identity.to_owned(), "Control/RemoveService".to_owned());
+    world.actor = Some(Actor { identity, call, ..Actor::default() });
+    world.commit(service::remove(&world.view(), &Scope::Root, name)).unwrap();
+}
+
+#[test]
+fn the_removal_of_a_service_has_its_author() {
+    let mut world = shop();
+    remove(&mut world, "worker", "local/uid/0");
+    world.pass(5);
+    remove(&mut world, "mailer", "local/uid/1000");
+    world.pass(5);
+    assert_eq!(world.release(2).author, "root");
+    assert!(world.release(3).author.contains("1000"));
+}
+
+#[test]
+fn nobody_is_named_if_the_audit_log_leaves_open_who_has_removed_it() {
+    let mut world = shop();
+    remove(&mut world, "worker", "local/uid/0");
+    remove(&mut world, "mailer", "local/uid/1000");
+    world.pass(5);
+    assert_eq!(world.release(2).author, "");
+}
