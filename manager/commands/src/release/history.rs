@@ -124,8 +124,11 @@ impl History {
         if changed.is_empty() && removed.is_empty() {
             return None;
         }
-        let mut release =
-            start::started(state, &self.next(ReleaseKind::Manual, source(state, &changed, now)));
+        let mut source = source(state, &changed, now);
+        if changed.is_empty() {
+            source.author_name = last.and_then(|last| remover(state, last)).unwrap_or_default();
+        }
+        let mut release = start::started(state, &self.next(ReleaseKind::Manual, source));
         let seen = Observed { now, ..Observed::default() };
         let present = std::mem::take(&mut release.services);
         let mut steps = Vec::from_iter(present.iter().cloned().chain(removed));
@@ -250,6 +253,17 @@ fn source(state: &State, changed: &[&Service], now: Timestamp) -> ReleaseSource 
         at: record.map(|it| it.at).or(updated).unwrap_or(now.before(QUIET)),
         ..ReleaseSource::default()
     }
+}
+
+/// Returns who has removed a service of the `last` release. That leaves no object with the revision of
+/// its audit record, so it is known only if all removals since then were by one caller.
+fn remover(state: &State, last: &StackRelease) -> Option<String> {
+    let mut callers = state
+        .audit()
+        .filter(|it| it.at >= last.meta.created_at && it.actor.call == "Control/RemoveService")
+        .map(|it| &it.actor.identity);
+    let first = callers.next()?;
+    callers.all(|other| other == first).then(|| first.clone())
 }
 
 /// Returns one transaction for each stack whose history needs it, and whether another may become due
