@@ -22,6 +22,9 @@ use user::User;
 /// Steps of one seed, which last about half a year.
 const STEPS: usize = 100;
 
+/// What `make test` runs of the tests with owners and shared networks. Slices and `make test-all` run ten.
+const FIRST_SEEDS: Range<u64> = 0..3;
+
 /// What must have happened in a run, lest it pass by doing nothing.
 const EXPECTED: [&str; 21] = [
     "election",
@@ -85,7 +88,8 @@ fn no_record_is_lost_unless_a_user_gives_it_up() {
     run(0..10);
 }
 
-fn run_with_owners(seeds: Range<u64>) {
+/// Returns how many removals were undone.
+fn run_with_owners(seeds: Range<u64>) -> usize {
     let mut undone = 0;
     for seed in seeds {
         let mut user = User::new(seed);
@@ -94,15 +98,21 @@ fn run_with_owners(seeds: Range<u64>) {
         undone += user.world.outside.counts.get("undone").unwrap_or(&0);
     }
     println!("{undone} removals were undone");
-    assert!(undone > 0);
+    undone
 }
 
 #[test]
 fn a_stack_removes_only_its_own_volumes_and_that_can_be_undone() {
-    run_with_owners(0..10);
+    assert!(run_with_owners(0..10) > 0, "no removal was undone");
 }
 
-fn run_with_shared_network(seeds: Range<u64>) {
+#[test]
+fn the_first_seeds_remove_only_the_volumes_of_their_stack() {
+    run_with_owners(FIRST_SEEDS);
+}
+
+/// Returns true if the services have both run together and moved.
+fn run_with_shared_network(seeds: Range<u64>) -> bool {
     let (mut together, mut moves) = (0, 0);
     for seed in seeds {
         let mut user = User::with_shared_network(seed);
@@ -116,12 +126,17 @@ fn run_with_shared_network(seeds: Range<u64>) {
         moves += user.world.outside.counts.get("move").unwrap_or(&0);
     }
     println!("they ran together after {together} steps, and moved {moves} times");
-    assert!(together > 0 && moves > 0);
+    together > 0 && moves > 0
 }
 
 #[test]
 fn services_that_share_a_network_keep_their_records() {
-    run_with_shared_network(0..10);
+    assert!(run_with_shared_network(0..10));
+}
+
+#[test]
+fn the_first_seeds_keep_the_records_of_a_shared_network() {
+    run_with_shared_network(FIRST_SEEDS);
 }
 
 #[test]
@@ -203,8 +218,8 @@ fn no_record_is_lost_with_a_thousand_seeds() {
     let Range { start: from, end: to } = chosen_seeds(10..1010);
     std::thread::scope(|scope| {
         scope.spawn(|| run(from..from.midpoint(to)));
-        scope.spawn(|| run_with_owners(from..to));
-        scope.spawn(|| run_with_shared_network(from..to));
+        scope.spawn(|| assert!(run_with_owners(from..to) > 0));
+        scope.spawn(|| assert!(run_with_shared_network(from..to)));
         run(from.midpoint(to)..to);
     });
 }
