@@ -4,7 +4,7 @@ use crate::replica::{self, ATTEMPTS, ended_badly};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use weft_proto::TaskId;
-use weft_proto::object::{Node, NodeState, Service, Task, UpdateState};
+use weft_proto::object::{Node, NodeState, RunResult, Service, Task, UpdateState};
 use weft_proto::plain_text::one_line;
 use weft_proto::reason::TaskReason;
 use weft_proto::spec::{Availability, Mode, RestartCondition};
@@ -228,9 +228,27 @@ pub fn evaluate<'a>(
     if service.run.is_some_and(|run| run.closed) {
         // No more tasks start in this run, as after a rollback.
         progress.total = progress.done.len();
-        (progress.reasons, progress.failure) = (Vec::new(), None);
+        progress.reasons.clear();
+        progress.failure = failure_of_closed_run(service, &progress);
     }
     progress
+}
+
+/// Says why the closed run of a scheduled job has not done its work.
+fn failure_of_closed_run(job: &Service, progress: &Progress) -> Option<String> {
+    let run = job.run.filter(|_| job.spec.schedule.is_some())?;
+    let record = job.runs.iter().find(|record| record.number == run.iteration)?;
+    match record.result {
+        RunResult::TimedOut => Some(format!("its run was stopped: {}", one_line(&record.reason))),
+        RunResult::Incomplete if progress.done.is_empty() => {
+            Some("its run has ended without a task on any node".to_owned())
+        }
+        RunResult::Running
+        | RunResult::Succeeded
+        | RunResult::Failed
+        | RunResult::Stopped
+        | RunResult::Incomplete => None,
+    }
 }
 
 /// Stops waiting for the replicas that get no node, up to the number that was missing before.
@@ -364,7 +382,9 @@ fn evaluate_slot(
     }
     for task in tasks.iter().filter(|task| !task.status.state.is_terminal()) {
         let runs = task.status.state == TaskState::Running;
-        if !task.is_wanted() || task.moving || !(current(task) || runs) {
+        if !current(task) && replica::delays_change(service, task) {
+            progress.reasons.push(waiting_for_start(task));
+        } else if !task.is_wanted() || task.moving || !(current(task) || runs) {
             progress.surplus += 1;
         } else if !current(task) {
             progress.outdated += 1;
@@ -450,6 +470,12 @@ fn failure(service: &Service, failed: &[&Task], patient: bool) -> Option<String>
             ""
         };
     Some(format!("{} ended {times}: {}{advice}", last.name(), why(last)))
+}
+
+/// Says that a change waits for a task that [delays](replica::delays_change) it, and how to go on.
+pub fn waiting_for_start(task: &Task) -> String {
+    let name = &task.service_name;
+    format!("waiting for {}; \"weft service restart {name}\" goes on at once", reason(task))
 }
 
 /// Says why a task is not running, as in `web.1: exit code 1`.

@@ -1,5 +1,6 @@
 //! Tests releases, from the request to the tasks that run.
 
+mod authors;
 mod clocks;
 mod data;
 mod foreign_work;
@@ -17,5 +18,7 @@ mod shared_network;
 mod shortages;
 mod slow_starts;
 pub(super) mod stack;
+mod stopped_containers;
 mod stuck_nodes;
+mod unavailable_nodes;
 mod verdicts;
