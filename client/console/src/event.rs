@@ -243,6 +243,8 @@ fn task_text(task: &wire::Task) -> (String, bool) {
         Some(TaskState::Shutdown) => ("stopped".to_owned(), false),
         Some(TaskState::Failed) => (because("failed"), true),
         Some(TaskState::Rejected) => (because("rejected"), true),
+        // Its node has said why: a reboot, for example, or a stop of its container.
+        Some(TaskState::Orphaned) if !status.error.is_empty() => (because("ended"), true),
         Some(TaskState::Orphaned) => ("orphaned: its node is lost".to_owned(), true),
         Some(
             TaskState::New
