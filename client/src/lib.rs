@@ -7,6 +7,8 @@
 
 mod connection;
 pub mod contexts;
+#[doc(hidden)]
+pub mod convergence;
 pub mod drain;
 pub mod env;
 mod error;
@@ -20,6 +22,7 @@ pub mod logs;
 mod pushback;
 pub mod release;
 mod retry;
+pub mod route_stats;
 pub mod service_change;
 #[doc(hidden)]
 pub mod settings;
@@ -30,6 +33,8 @@ pub mod terminal_text;
 pub mod text_file;
 pub mod time_point;
 pub mod volume_job;
+#[doc(hidden)]
+pub mod watch;
 
 pub use connection::{Client, Control, default_socket};
 pub use error::{RequestError, Unreachable, is_denied};

@@ -1,11 +1,13 @@
 // Views of the cluster's events and the audit log.
 
 import { h } from './dom.js';
-import { request, store } from './store.js';
-import { filter, filterText, link, nodeName, refresh, state, table } from './components.js';
+import { remote } from './remote.js';
+import { store } from './store.js';
+import { link, nodeName, state, table } from './components.js';
+import { filter, matching } from './controls.js';
 import { clock } from './format.js';
+import { noRows } from './tables.js';
 
-const FILTER = 'Filter events';
 const PLACES = { node: 'nodes', service: 'services', task: 'tasks', network: 'networks' };
 
 const name = (event) => {
@@ -21,37 +23,19 @@ const columns = [
 ];
 
 const eventTable = (label, rows) => table({
-  label, columns, empty: 'Nothing happened in the last 15 minutes.',
+  label, columns, empty: noRows(store.events, 'Nothing happened in the last 15 minutes.'),
   rows: rows.map((event) => ({ ...event, key: `${event.revision} ${event.kind} ${event.id}`, health: undefined })),
 });
 
 export function events() {
-  const text = filterText(FILTER);
-  const matches = (event) => !text || `${event.kind} ${event.name} ${event.text} ${nodeName(event.node ?? '')}`.toLowerCase().includes(text);
-  return { title: 'Events', content: [h('div.bar', {}, filter(FILTER), h('span.quiet', {}, 'Every change since 15 minutes before you opened the console. ', h('a', { href: '#/history' }, 'History'), ' has the last week.')), eventTable('Events', store.events.filter(matches))] };
-}
-
-const AUDIT = 'Filter changes';
-// Minimum interval between two fetches: most revisions are not user changes.
-const MIN_INTERVAL = 5_000;
-let audited = { revision: -1, at: 0, records: [], error: '', busy: false };
-
-async function read() {
-  audited.busy = true;
-  const { revision } = store;
-  try {
-    audited = { revision, at: Date.now(), records: await request('/api/audit'), error: '', busy: false };
-  } catch (error) {
-    audited = { revision, at: Date.now(), records: [], error: error.message, busy: false };
-  }
-  refresh();
+  const rows = matching(store.events, (event) => [event.kind, event.name, event.text, nodeName(event.node ?? '')]);
+  return { title: 'Events', content: [h('div.bar', {}, filter('Filter events'), h('span.quiet', {}, 'Every change since 15 minutes before you opened the console. ', h('a', { href: '#/history' }, 'History'), ' has the last week.')), eventTable('Events', rows)] };
 }
 
 export function audit() {
-  if (audited.revision < store.revision && !audited.busy && Date.now() - audited.at > MIN_INTERVAL) read();
-  const text = filterText(AUDIT);
-  const rows = audited.records
-    .filter((record) => !text || `${record.actor} ${record.summary}`.toLowerCase().includes(text))
+  const { data, error } = remote('/api/audit');
+  const records = data ?? [];
+  const rows = matching(records, (record) => [record.actor, record.summary])
     .map((record) => ({ ...record, key: `${record.revision} ${record.summary}` }));
   const changes = [
     at,
@@ -59,8 +43,8 @@ export function audit() {
     { name: 'From', kind: 'wide', cell: (record) => record.origin },
     { name: 'Change', kind: 'note.long', cell: (record) => record.summary },
   ];
-  const content = audited.error
-    ? h('p.says', {}, audited.error)
-    : table({ label: 'Changes by users', rows, columns: changes, empty: audited.revision < 0 ? 'Loading…' : 'There are no such changes.' });
-  return { title: 'Audit log', content: [h('div.bar', {}, filter(AUDIT)), content] };
+  const content = error
+    ? h('p.says', {}, error)
+    : table({ label: 'Changes by users', rows, columns: changes, empty: data ? noRows(records, 'There are no changes.') : 'Loading…' });
+  return { title: 'Audit log', content: [h('div.bar', {}, filter('Filter changes')), content] };
 }

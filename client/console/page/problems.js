@@ -7,9 +7,11 @@ import { address, buttons, command, empty, facts, joined, link, problemAddress, 
 import { confirm, quoted } from './dialog.js';
 import { ago, capitalized, clock, duration } from './format.js';
 import { icon } from './icons.js';
+import { outside } from './missing.js';
+import { parameter } from './parameters.js';
 import { releaseList, releasesPath, rollBackStack } from './releases.js';
 import { remote, withRemote } from './remote.js';
-import { hasQuorum, isLive, mayChange, query, store } from './store.js';
+import { hasQuorum, isLive, mayChange, store } from './store.js';
 import { entries, entryList, logsAround } from './timeline.js';
 
 // Problems in a list that show the last lines of a task. Each costs a request to its node.
@@ -19,16 +21,19 @@ const MUTE_HOURS = [[1, '1 hour'], [8, '8 hours'], [24, '1 day'], [168, '1 week'
 /** @param {Problem} problem */
 const mute = ({ key, title, muted }) => confirm({
   title: muted ? 'Unmute this problem?' : 'Mute this problem?',
-  text: `${title}. ${muted ? 'It causes notifications again.' : 'It stays in the list, but nobody is notified unless it gets worse.'}`,
-  fields: muted ? [] : [
-    { name: 'For', tag: 'select', content: MUTE_HOURS.map(([value, text]) => h('option', { value }, text)) },
-    { name: 'Reason (optional)', input: { maxlength: 300 } },
-  ],
-  line: (hours, reason) => (muted ? `weft problem unmute ${quoted(key)}` : `weft problem mute ${quoted(key)} --for ${hours}h${reason && ` --reason=${quoted(reason)}`}`),
   yes: muted ? 'Unmute' : 'Mute',
   path: 'problems/mute',
-  body: (hours, reason) => ({ key, duration_ms: muted ? 0 : Number(hours) * 3_600_000, reason }),
-  done: () => `The problem is ${muted ? 'no longer ' : ''}muted.`,
+  known: { key, duration_ms: 0 },
+  form: () => ({
+    text: `${title}. ${muted ? 'It causes notifications again.' : 'It stays in the list, but nobody is notified unless it gets worse.'}`,
+    fields: muted ? [] : [
+      { name: 'For', tag: 'select', content: MUTE_HOURS.map(([value, text]) => h('option', { value }, text)) },
+      { name: 'Reason (optional)', input: { maxlength: 300 } },
+    ],
+    line: (hours, reason) => (muted ? `weft problem unmute ${quoted(key)}` : `weft problem mute ${quoted(key)} --for ${hours}h${reason && ` --reason=${quoted(reason)}`}`),
+    body: (hours = 0, reason = '') => ({ duration_ms: Number(hours) * 3_600_000, reason }),
+    done: () => `The problem is ${muted ? 'no longer ' : ''}muted.`,
+  }),
 });
 
 /** @param {Problem} problem */
@@ -102,10 +107,11 @@ export function problemView(key) {
   const { data } = remote('/api/history');
   /** @type {Entry[]} */
   const times = data?.entries.filter((/** @type {Entry} */ one) => one.what === 'problem' && one.key === key) ?? [];
-  const asked = times.find(({ at, ended }) => ended && String(at) === query().get('at'));
+  const asked = times.find(({ at, ended }) => ended && String(at) === parameter('at'));
   const active = asked ? undefined : store.problems.find((one) => one.key === key);
   const entry = asked ?? (active ? times.find(({ ended }) => !ended) : times[0]);
   const subject = active ?? entry;
+  if (!subject && data && store.me.stack) return outside();
   if (!subject) return { title: 'Problem', content: withRemote('/api/history', () => empty(['There is no such problem now, and none in the last week that you may see. ', h('a', { href: '#/problems' }, 'All problems')])) };
   const began = active?.since ?? entry?.at ?? 0;
   const [task, logs, page] = [entry?.task || subject.task, logsAround(subject, began), objectPage(subject)];

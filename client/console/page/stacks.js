@@ -2,10 +2,11 @@
 
 import { h } from './dom.js';
 import { mayChange, mayReadSecrets, store } from './store.js';
-import { buttons, byHealth, command, excerpt, joined, list, missing, networkLink, problemHealth, rank, section, stackLink, state, tabs, time } from './components.js';
+import { buttons, byHealth, command, excerpt, joined, list, networkLink, problemHealth, rank, section, stackLink, state, tabs, time } from './components.js';
 import { logs } from './logs.js';
+import { gone, outside } from './missing.js';
 import { problemList } from './problems.js';
-import { releaseList, releasesPath, rollBackStack } from './releases.js';
+import { canReturn, releaseList, releasesPath, rollBackStack } from './releases.js';
 import { stackMap } from './stack-map.js';
 import { timeline } from './timeline.js';
 import { number, plural } from './format.js';
@@ -81,16 +82,19 @@ function status({ name, services, problems }) {
 }
 
 export function stack(name, tab) {
+  if (store.me.stack && name !== store.me.stack) return outside();
   const found = all().find((one) => one.name === name);
   const views = new Map([
-    ['status', () => (found ? status(found) : missing('Stack').content)],
+    ['status', () => (found ? status(found) : gone('Stack'))],
     ['logs', () => logs({ stack: name, name, tasks: [...store.tasks.values()].filter((task) => store.services.get(task.service)?.stack === name).length })],
     ['releases', () => withRemote(releasesPath(name), (rows) => releaseList(name, rows))],
     ['history', () => timeline({ stack: name })],
   ]);
+  const releases = remote(releasesPath(name)).data ?? [];
+  const hasEarlier = releases.some((release) => canReturn(release, releases[0].number));
   return {
     title: name,
-    aside: found && [state(found.health, found.status), buttons(name, [['Roll back', () => rollBackStack(name, 0)]])],
+    aside: found && [state(found.health, found.status), buttons(name, [hasEarlier && ['Roll back', () => rollBackStack(name, 0)]])],
     content: [tabs('stacks', name, tab, [...views.keys()]), (views.get(tab) ?? views.get('status'))()],
   };
 }

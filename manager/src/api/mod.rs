@@ -15,6 +15,7 @@ mod backup_target;
 mod blocking;
 mod ca_rotation;
 mod certificates;
+mod check_change;
 mod cluster;
 pub(crate) mod control_service;
 mod dry_run;
@@ -43,6 +44,7 @@ mod task;
 mod user;
 mod volume;
 mod volume_job;
+mod volume_sizes;
 mod watch;
 
 #[cfg(test)]

@@ -9,16 +9,19 @@ mod history;
 mod port_probes;
 mod reading;
 mod report;
+mod responses;
 mod sample;
 #[cfg(test)]
 mod tests;
 mod traffic;
+mod volumes;
 
 use archive::Archive;
 use history::Histories;
 use parking_lot::Mutex;
 use prost::Message;
 use reading::Reading;
+use responses::{Period, ResponseMeter};
 use sample::Sample;
 use std::collections::{BTreeSet, VecDeque};
 use std::path::PathBuf;
@@ -48,8 +51,12 @@ const WINDOW_MAX: Duration = Duration::from_secs(15);
 const ROUTER_TIMEOUT: Duration = Duration::from_millis(500);
 /// Timeout for the stored samples. With the above, it fits into the time that a manager waits.
 const ARCHIVE_TIMEOUT: Duration = Duration::from_millis(1800);
+/// The same for the growth of volumes, since a manager waits only a second for a list of them.
+const GROWTH_TIMEOUT: Duration = Duration::from_millis(600);
 /// Maximum size of the router's samples of requests.
 const MAX_SAMPLE_BYTES: usize = 3 << 20;
+/// Maximum size of its response times: enough for tens of thousands of busy services.
+const MAX_BATCH_BYTES: usize = 32 << 20;
 /// Maximum number of problems with routes in a report.
 const MAX_ROUTE_PROBLEMS: usize = 500;
 /// A reading this long before the end of a step still ends it: timers do not follow the wall clock.
@@ -73,6 +80,8 @@ pub struct SamplerConfig {
     pub nano_cpus: u64,
     /// Directories whose disks are measured, besides those of the runtime.
     pub data_dirs: Vec<PathBuf>,
+    /// The latest sizes of volumes.
+    pub volume_sizes: watch::Receiver<wire::NodeVolumeSizes>,
     /// Directory for the samples.
     pub dir: PathBuf,
     /// Provides the time.
@@ -90,6 +99,9 @@ pub struct Sampler {
     traffic: Mutex<TrafficMeter>,
     /// When the router was last asked. Held meanwhile, so that its counters arrive in order.
     router_asked: tokio::sync::Mutex<Option<Instant>>,
+    responses: Mutex<ResponseMeter>,
+    /// Held while the router is asked for those, since each request confirms the one before it.
+    taking_responses: tokio::sync::Mutex<()>,
     archive: Arc<tokio::sync::Mutex<Archive>>,
     port_prober: Prober,
 }
@@ -102,6 +114,8 @@ impl Sampler {
             current: Default::default(),
             traffic: Mutex::new(TrafficMeter::new(config.clock.timestamp())),
             router_asked: Default::default(),
+            responses: Mutex::new(ResponseMeter::new(config.clock.timestamp())),
+            taking_responses: Default::default(),
             archive: Arc::new(tokio::sync::Mutex::new(Archive::new(config.dir.clone()))),
             port_prober: Prober::default(),
             config: Arc::new(config),
@@ -126,11 +140,19 @@ impl Sampler {
         request: wire::NodeStatsRequest,
         desired: &Desired,
     ) -> wire::NodeStats {
+        if let Some(query) = &request.volumes {
+            let sizes = self.volume_sizes(query, Timestamp::from_millis(request.now_ms)).await;
+            return wire::NodeStats { volumes: Some(sizes), ..wire::NodeStats::default() };
+        }
         if let Some(query) = &request.samples {
-            let routed = timeout(ROUTER_TIMEOUT, self.request_samples(query)).await.ok().flatten();
-            let mut all = routed.unwrap_or_default();
+            let routed = self.ask_router("/samples", query.encode_to_vec(), MAX_SAMPLE_BYTES);
+            let mut all: wire::RequestSamples =
+                timeout(ROUTER_TIMEOUT, routed).await.ok().flatten().unwrap_or_default();
             all.samples.extend(port_probes::sample(&self.port_prober, query, desired));
             return wire::NodeStats { samples: Some(all), ..wire::NodeStats::default() };
+        }
+        if request.response_times {
+            return self.report_responses(request, desired).await;
         }
         let end =
             history::end(self.config.clock.timestamp(), Timestamp::from_millis(request.now_ms));
@@ -168,6 +190,61 @@ impl Sampler {
         stats
     }
 
+    /// Reports the response times of a range. Its last step is the open one, so they are up to date.
+    async fn report_responses(
+        &self,
+        request: wire::NodeStatsRequest,
+        desired: &Desired,
+    ) -> wire::NodeStats {
+        let now =
+            history::now(self.config.clock.timestamp(), Timestamp::from_millis(request.now_ms));
+        let range = Range::covering(request.range_seconds);
+        self.count_responses(desired).await;
+        let mut period = Period::new(request.service_ids.into_iter().collect(), request.history);
+        let read = self.with_archive(move |archive| {
+            for (age, sample) in archive.read(range, now).enumerate() {
+                period.add(age, &sample.responses);
+            }
+            period
+        });
+        let mut stats = wire::NodeStats {
+            response_times: Some(wire::ResponseTimesReport::default()),
+            ..wire::NodeStats::default()
+        };
+        if let Ok(Some(mut period)) = timeout(ARCHIVE_TIMEOUT, read).await {
+            // After the stored steps, so that one which ends meanwhile is not counted twice.
+            period.add(0, self.responses.lock().open_step());
+            let report = period.into_report();
+            stats.step_seconds = range.step.as_secs();
+            stats.truncated = report.encoded_len() > history::size_limit(request.max_bytes);
+            if !stats.truncated {
+                stats.response_times = Some(report);
+            }
+        }
+        stats
+    }
+
+    /// Reports sizes, with their past unless the disk is too slow for that.
+    async fn volume_sizes(
+        &self,
+        query: &wire::VolumeSizeQuery,
+        manager: Timestamp,
+    ) -> wire::NodeVolumeSizes {
+        let now = self.config.clock.timestamp();
+        let range = (query.range_seconds > 0).then(|| Range::covering(query.range_seconds));
+        let read = self.with_archive(move |archive| {
+            let steps = |range: Range, end: Timestamp| -> Vec<volumes::Sizes> {
+                archive.read(range, end).map(|sample| sample.volumes).collect()
+            };
+            let range = range.map(|range| steps(range, history::end(now, manager)));
+            volumes::Past { day: steps(volumes::GROWTH, now), range: range.unwrap_or_default() }
+        });
+        let patience = if range.is_some() { ARCHIVE_TIMEOUT } else { GROWTH_TIMEOUT };
+        let past = timeout(patience, read).await.ok().flatten().unwrap_or_default();
+        let current = self.config.volume_sizes.borrow().clone();
+        volumes::report(current, &past, query, manager.as_millis().saturating_sub(now.as_millis()))
+    }
+
     async fn measure(
         &self,
         desired: watch::Receiver<Arc<Desired>>,
@@ -180,10 +257,12 @@ impl Sampler {
             let reading = self.read().await;
             self.record(Arc::clone(&reading));
             let state = Arc::clone(&desired.borrow());
-            self.count_traffic(&state).await;
+            futures::future::join(self.count_traffic(&state), self.count_responses(&state)).await;
             if let Some(last) = last.replace(Arc::clone(&reading)) {
                 let traffic = self.traffic.lock().end_step();
-                let sample = Sample::between((&*last, &*reading), end, traffic, &state);
+                let mut sample = Sample::between((&*last, &*reading), end, traffic, &state);
+                sample.responses = self.responses.lock().end_step();
+                sample.volumes = volumes::sample(&self.config.volume_sizes.borrow());
                 // The queue is full only after the disk has stalled for an hour.
                 let _ = samples.try_send((end, sample));
             }
@@ -256,17 +335,35 @@ impl Sampler {
         }
     }
 
+    async fn count_responses(&self, desired: &Desired) {
+        let take = async {
+            let _taking = self.taking_responses.lock().await;
+            let request = self.responses.lock().request().encode_to_vec();
+            if let Some(batch) = self.ask_router("/response-times", request, MAX_BATCH_BYTES).await
+            {
+                self.responses.lock().observe(batch, desired);
+            }
+        };
+        // The router sends a batch again that has not arrived.
+        let _ = timeout(ROUTER_TIMEOUT, take).await;
+    }
+
     /// Returns `None` if the router does not answer.
-    async fn request_samples(&self, query: &wire::SampleQuery) -> Option<wire::RequestSamples> {
+    async fn ask_router<T: Message + Default>(
+        &self,
+        path: &str,
+        query: Vec<u8>,
+        max_bytes: usize,
+    ) -> Option<T> {
         let stream = UnixStream::connect(self.config.router_dir.as_ref()?.join("metrics.sock"))
             .await
             .ok()?;
-        let request = http::Request::post("/samples").body(query.encode_to_vec()).ok()?;
-        let response = weft_http::exchange(stream, request, MAX_SAMPLE_BYTES)
+        let request = http::Request::post(path).body(query).ok()?;
+        let response = weft_http::exchange(stream, request, max_bytes)
             .await
             .ok()
             .filter(|it| it.status().is_success())?;
-        wire::RequestSamples::decode(response.body().as_slice()).ok()
+        T::decode(response.body().as_slice()).ok()
     }
 
     async fn router_page(&self) -> String {

@@ -3,10 +3,12 @@
 mod history;
 mod images;
 mod releases;
+mod response_times;
 mod routes;
 mod secrets;
 mod service;
 mod stats;
+mod volume_sizes;
 mod volumes;
 
 use crate::state::Console;
@@ -21,8 +23,11 @@ pub(crate) fn routes() -> Router<Console> {
         .route("/api/stacks/{name}/releases/{number}/changes", get(releases::rollback))
         .route("/api/history", get(history::list))
         .route("/api/routes", get(routes::list))
+        .route("/api/routes/{id}/stats", get(response_times::of_service))
         .route("/api/volumes", get(volumes::list))
         .route("/api/volumes/{id}/backups", get(volumes::backups))
+        .route("/api/volumes/{id}/sizes", get(volume_sizes::history))
+        .route("/api/volume-sizes", get(volume_sizes::list))
         .route("/api/images", get(images::list))
         .route("/api/secrets", get(secrets::secrets))
         .route("/api/configs", get(secrets::configs))

@@ -138,10 +138,10 @@ fn with_stop_reason(task: &Task, reported: &TaskStatus) -> TaskStatus {
 
 /// Returns the status after a report on the ports or the hold of a task that stays in the state running.
 fn updated_running(task: &Task, reported: &TaskStatus) -> Option<TaskStatus> {
-    // Requests that failed during a hold say nothing about the run that follows it.
-    let runs_again = task.status.is_held() && !reported.is_held();
+    // A hold counts from its stop, and requests that failed during it say nothing about the next run.
+    let stops_or_starts = task.status.is_held() != reported.is_held();
     (task.is_wanted() && reported.updates_running(&task.status)).then(|| TaskStatus {
-        at: if runs_again { reported.at } else { task.status.at },
+        at: if stops_or_starts { reported.at } else { task.status.at },
         dependents_delay: task.status.dependents_delay,
         ..reported.clone()
     })
@@ -195,6 +195,22 @@ mod tests {
         task.status.set_message(TaskReason::Stopped.with("until noon"));
         let running = TaskStatus::new(TaskState::Running, Timestamp::from_millis(9), "running");
         assert_eq!(updated_running(&task, &running).unwrap().at, running.at);
+    }
+
+    #[test]
+    fn each_hold_has_the_age_of_its_stop_also_when_it_is_extended() {
+        let mut task = fixture::task(1, &fixture::service(1, 1)).state(TaskState::Running).at(1);
+        let reports =
+            [(Some("noon"), 5, 5), (Some("one"), 6, 5), (None, 7, 7), (Some("two"), 8, 8)];
+        for (until, at, since) in reports {
+            let mut status =
+                TaskStatus::new(TaskState::Running, Timestamp::from_millis(at), "running");
+            if let Some(until) = until {
+                status.set_message(TaskReason::Stopped.with(until));
+            }
+            task.status = updated_running(&task, &status).unwrap();
+            assert_eq!(task.status.at, Timestamp::from_millis(since));
+        }
     }
 
     #[test]

@@ -5,7 +5,8 @@ use crate::proxy::error::ProxyError;
 use crate::repair::Refusal;
 use http::header::{HOST, TRANSFER_ENCODING};
 use http::request::Parts;
-use http::{Method, Version};
+use http::uri::Scheme;
+use http::{Method, Uri, Version};
 use hyper::ext::Protocol;
 use std::borrow::Cow;
 use weft_routes::normalize;
@@ -74,7 +75,7 @@ fn host(head: &Parts) -> Result<&str, ProxyError> {
         .transpose()
         .map_err(|_| ProxyError::Malformed("The Host header is not a valid host name."))?;
     match (head.uri.authority(), header) {
-        (Some(target), Some(header)) if !target.as_str().eq_ignore_ascii_case(header) => {
+        (Some(target), Some(header)) if !is_same_host(target.as_str(), header, &head.uri) => {
             Err(ProxyError::Malformed(
                 "The request target and the Host header specify different hosts.",
             ))
@@ -85,6 +86,21 @@ fn host(head: &Parts) -> Result<&str, ProxyError> {
         (None, None) if head.version == Version::HTTP_10 => Ok(""),
         (None, None) => Err(ProxyError::Malformed("There is no Host header.")),
     }
+}
+
+/// Checks whether two texts mean the same name and port (RFC 9110, 4.2.3).
+fn is_same_host(target: &str, header: &str, uri: &Uri) -> bool {
+    if target.eq_ignore_ascii_case(header) {
+        return true;
+    }
+    let default_port = if uri.scheme() == Some(&Scheme::HTTPS) { 443 } else { 80 };
+    let port = |host: &str| {
+        // The last colon of `[::1]` is not followed by a number.
+        let stated = host.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
+        stated.unwrap_or(default_port)
+    };
+    let name = normalize::host(target);
+    name.is_ok() && name == normalize::host(header) && port(target) == port(header)
 }
 
 #[cfg(test)]
@@ -113,6 +129,21 @@ mod tests {
     }
 
     #[test]
+    fn target_and_host_header_may_spell_one_host_differently() {
+        for (target, header, host) in [
+            ("http://app.test:80/", "app.test", "app.test/"),
+            ("http://app.test/", "app.test:80", "app.test/"),
+            ("https://app.test:443/", "App.test.", "app.test/"),
+            ("http://app.test/", "app.test:", "app.test/"),
+            ("http://app.test:8080/", "app.test:08080", "app.test/"),
+            ("http://[::1]:80/", "[0::1]", "[::1]/"),
+        ] {
+            let read = read(get(target).header(HOST, header), None);
+            assert_eq!(read.as_deref(), Ok(host), "{target} with {header}");
+        }
+    }
+
+    #[test]
     fn a_request_with_two_hosts_or_none_is_rejected() {
         let refused = [
             get("/"),
@@ -120,6 +151,12 @@ mod tests {
             get("/").header(HOST, "a, b"),
             get("/").header(HOST, "a@b"),
             get("http://a/").header(HOST, "b"),
+            get("http://a:80/").header(HOST, "b:80"),
+            get("http://a:8080/").header(HOST, "a"),
+            get("http://a:443/").header(HOST, "a"),
+            get("https://a/").header(HOST, "a:80"),
+            get("http://a/").header(HOST, "a:x"),
+            get("http://a/").header(HOST, "user@a"),
             get("http://user@a/"),
         ];
         for request in refused {

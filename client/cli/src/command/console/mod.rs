@@ -100,7 +100,7 @@ fn connect_as_user(context: &CliContext) -> anyhow::Result<Cluster> {
     let name = match context.context_in_use()? {
         Some((name, Remote::Ssh(_))) => format!("root over SSH, {name}"),
         Some((name, Remote::Bundle(bundle))) => {
-            format!("{}, {name}", bundle.identity.name)
+            display_name(bundle.identity.name.as_str(), name.as_str())
         }
         None => "local socket".to_owned(),
     };
@@ -114,6 +114,11 @@ fn connect_as_user(context: &CliContext) -> anyhow::Result<Cluster> {
         connecting.boxed()
     };
     Ok(Cluster::new(&name, Arc::new(connect)))
+}
+
+/// Names a user and their context, which is often named after them.
+fn display_name(user: &str, context: &str) -> String {
+    if user == context { user.to_owned() } else { format!("{user}, {context}") }
 }
 
 /// Prints a login link. Standard output gets only the link, for scripts.
@@ -169,5 +174,16 @@ impl Drop for TemporaryFile {
     fn drop(&mut self) {
         // Best effort: the link has been used or expires soon.
         drop(fs::remove_file(&self.0));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_context_that_is_named_after_its_user_is_not_repeated() {
+        assert_eq!(display_name("otto", "otto"), "otto");
+        assert_eq!(display_name("otto", "prod"), "otto, prod");
     }
 }
