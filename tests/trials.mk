@@ -46,9 +46,9 @@ engines: deps ## run the container tests on current versions of Docker and Podma
 	$(BUILD_WEFT)
 	@CARGO="$(CARGO)" tests/scripts/test-engines.sh $(ENGINE)
 
-console: deps ## use every page and action of the console in Chromium, on a cluster [ONLY=name] [SCREENSHOTS=dir]
-	$(BUILD_WEFT)
-	$(CARGO) test --locked --workspace --test end_to_end console_browser::every -- --ignored --nocapture
+console: deps ## use every page and action of the console in Chromium, on a cluster [ONLY=names, or speed] [SCREENSHOTS=dir] [WEFT_BINARY=..]
+	$(if $(WEFT_BINARY),,$(BUILD_WEFT))
+	$(BINARY) $(CARGO) test --locked --workspace --test end_to_end console_browser::every -- --ignored --nocapture
 
 check-deploy: ## install the checkers of Ansible, cloud-init and Vagrant, and run them on deploy/
 	@tests/scripts/check-deploy.sh
