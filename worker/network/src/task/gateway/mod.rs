@@ -23,7 +23,14 @@ pub(crate) use plan::LONE_ADDRESS;
 
 use weft_proto::object::Task;
 
-/// Checks whether a task gets a gateway. A standalone container has its engine's.
+/// Checks whether a task gets a gateway. One without IPv6 needs it for the IPv6 clients of its ports. A
+/// standalone container has its engine's.
 pub(crate) fn has_gateway(task: &Task) -> bool {
-    task.standalone.is_none() && super::may_have_firewall(task)
+    task.standalone.is_none() && (super::may_have_firewall(task) || disables_ipv6(task))
+}
+
+/// Checks whether the sysctls of a task turn IPv6 off for all its links.
+pub(crate) fn disables_ipv6(task: &Task) -> bool {
+    let value = task.spec.options.sysctls.get("net.ipv6.conf.all.disable_ipv6");
+    value.is_some_and(|value| value != "0")
 }

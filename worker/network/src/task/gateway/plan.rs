@@ -39,7 +39,7 @@ impl GatewayPlan {
     /// Plans the gateway of a task with these links. `mtu` is that of a link without a network.
     pub(crate) fn new(
         links: &[TaskLink],
-        is_internal: impl Fn(&TaskLink) -> bool,
+        may_leave_by_ipv6: impl Fn(&TaskLink) -> bool,
         mesh: Vec<Ipv4Net>,
         mtu: u32,
     ) -> Self {
@@ -49,7 +49,7 @@ impl GatewayPlan {
         };
         // Published ports lead to the first network, also if it is internal.
         let ipv4 = links.iter().find_map(|link| exit(link, false));
-        let mut external = links.iter().filter(|link| !is_internal(link));
+        let mut external = links.iter().filter(|link| may_leave_by_ipv6(link));
         let lone = Exit {
             index: links.len(),
             task: LONE_ADDRESS.into(),
@@ -111,7 +111,7 @@ mod tests {
             TaskLink { network: network(1), index, addresses, other_subnets, port, mtu: 1390 }
         };
         let links: Vec<_> = networks.iter().enumerate().map(link).collect();
-        let plan = GatewayPlan::new(&links, |it| Some(it.index) == internal, Vec::new(), 1390);
+        let plan = GatewayPlan::new(&links, |it| Some(it.index) != internal, Vec::new(), 1390);
         plan.exits().map(|exit| format!("eth{} via {}", exit.index, exit.router())).collect()
     }
 
