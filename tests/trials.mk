@@ -22,7 +22,7 @@ GUESTS := binary(end_to_end) & test(/^[a-z]+::(services|encryption|balancers|exp
 	- test(requests_stay_encrypted)
 
 .PHONY: release-check test-stalled guests engines console check-deploy arm64 emulated first-evening upgrade \
-	applications move-in verdicts stacks compose-judge traefik-judge swarm-judge swarm-tools docker-py discovery from-swarm log-shipping \
+	applications vpn-judge move-in verdicts stacks compose-judge traefik-judge swarm-judge swarm-tools docker-py discovery from-swarm log-shipping \
 	schedules sim chaos soak releases nat outages fuzz data figures bench cost large
 
 ## Before a release
@@ -30,7 +30,8 @@ GUESTS := binary(end_to_end) & test(/^[a-z]+::(services|encryption|balancers|exp
 release-check: ## run what a release needs beyond CI, with upgrades from the release of FROM=COMMIT
 	@[ -n "$(FROM)" ] || { echo 'release-check: name the commit of the last release, as in FROM=8f1d00e2' >&2; exit 2; }
 	$(MAKE) --keep-going test-all guests engines console check-deploy sim upgrade data first-evening cost \
-		applications emulated TRIAL=upgrade
+		applications vpn-judge emulated TRIAL=upgrade
+	$(MAKE) vpn-judge MACHINES=guests
 	$(MAKE) chaos KILLS=200
 	$(MAKE) chaos SICK=all MINUTES=60
 
@@ -81,6 +82,13 @@ applications: ## run real applications under Docker Compose and on Weft [ONLY=na
 	$(BUILD_WEFT) --example applications
 	ENGINE=$(ENGINE) $(BINARY) tests/scripts/test-applications.sh $(EXAMPLES)/applications \
 		--logs $(TARGET_DIR)/applications $(call option,only,ONLY) $(call option,side,SIDE) $(call option,cpus,CPUS) $(ARGS)
+
+vpn-judge: ## compare the connections of VPN clients and servers with those under Docker [ONLY=names] [MACHINES=guests] [RECORD=1] [WEFT_BINARY=..]
+	@deploy/install-deps.sh applications
+	$(BUILD_WEFT) --example vpn_judge --bin weft-rig-init
+	$(if $(filter guests,$(MACHINES)),tests/scripts/build-uml-kernel.sh >/dev/null)
+	ENGINE=$(ENGINE) WEFT_MACHINES=$(MACHINES) $(BINARY) tests/scripts/test-applications.sh $(EXAMPLES)/vpn_judge \
+		$(call option,only,ONLY) $(if $(RECORD),--record)
 
 move-in: ## move running applications from Docker Compose to Weft while a client writes [ONLY=names] [SCENARIO=reboot|kills|failure] [ENGINE=docker-sid] [WEFT_BINARY=..]
 	@deploy/install-deps.sh applications

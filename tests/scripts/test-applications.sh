@@ -1,6 +1,6 @@
 #!/bin/sh
-# Runs the checker of `make applications` or `make move-in` with Docker Compose, on the Docker that ENGINE names as for
-# `make engines`.
+# Runs the checker of `make applications`, `make move-in` or `make vpn-judge` with Docker Compose, on the Docker that
+# ENGINE names as for `make engines`.
 # Usage: test-applications.sh CHECKER [OPTION...]
 set -eu
 scripts=$(dirname "$0")

@@ -70,7 +70,7 @@ impl Machines {
         })
     }
 
-    fn timeout(&self) -> Duration {
+    pub(crate) fn timeout(&self) -> Duration {
         match self {
             Machines::Namespaces => TIMEOUT,
             Machines::Guests(_) => GUEST_TIMEOUT,

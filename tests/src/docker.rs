@@ -196,6 +196,12 @@ impl Docker {
         self.start_again(rig)
     }
 
+    /// Restarts the daemon with another configuration file.
+    pub(crate) fn restart_with(&mut self, rig: &Rig, config: &str) -> anyhow::Result<()> {
+        fs::write(self.dir.join("daemon.json"), config)?;
+        self.restart(rig)
+    }
+
     /// Builds an image from binaries of this machine.
     pub fn import_debian(&self, name: &str, image: &DebianImage) -> anyhow::Result<()> {
         let (dir, archive) = (self.dir.join(name), self.dir.join(format!("{name}.tar")));

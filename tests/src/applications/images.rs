@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use weft_rig::{Host, Rig};
 
@@ -100,6 +100,20 @@ impl Images {
         images: impl IntoIterator<Item = (&'a str, impl AsRef<str>)>,
         engine: &Docker,
     ) -> anyhow::Result<()> {
+        let dir = tempfile::tempdir()?;
+        let loaded = self.load_command(images, &engine.socket(), dir.path())?.output()?;
+        let error = String::from_utf8_lossy(&loaded.stderr);
+        ensure!(loaded.status.success(), "cannot load the images: {error}");
+        Ok(())
+    }
+
+    /// Returns the command for [`Images::load`], which needs a file in `dir`.
+    pub(super) fn load_command<'a>(
+        &self,
+        images: impl IntoIterator<Item = (&'a str, impl AsRef<str>)>,
+        socket: &Path,
+        dir: &Path,
+    ) -> anyhow::Result<Command> {
         let (mut manifest, mut files) = (Vec::new(), BTreeSet::new());
         for (recipe, name) in images {
             let Image { config, layers } = &self.images[recipe];
@@ -108,16 +122,13 @@ impl Images {
             manifest.push(json!({"Config": config, "RepoTags": [name.as_ref()], "Layers": layers}));
             files.extend(layers.into_iter().chain([config.into()]));
         }
-        let dir = tempfile::tempdir()?;
-        fs::write(dir.path().join("manifest.json"), Value::from(manifest).to_string())?;
-        let loaded = Command::new("sh")
+        fs::write(dir.join("manifest.json"), Value::from(manifest).to_string())?;
+        let mut command = Command::new("sh");
+        command
             .args(["-c", r#"tar -c -b 512 manifest.json -C "$@" | docker -H "unix://$0" load"#])
-            .args([&engine.socket(), &self.cache])
+            .args([socket, &self.cache])
             .args(files)
-            .current_dir(&dir)
-            .output()?;
-        let error = String::from_utf8_lossy(&loaded.stderr);
-        ensure!(loaded.status.success(), "cannot load the images: {error}");
-        Ok(())
+            .current_dir(dir);
+        Ok(command)
     }
 }

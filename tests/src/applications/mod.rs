@@ -13,6 +13,7 @@ mod run;
 mod site;
 mod table;
 mod verdicts;
+mod vpn;
 
 pub use application::Application;
 pub use images::Images;
@@ -23,6 +24,7 @@ pub use run::Run;
 pub use site::Orchestrator;
 pub use table::table;
 pub use verdicts::{Disturbance, check_verdicts};
+pub use vpn::{VpnCase, VpnJudge};
 
 /// Returns the path of a file in `tests/`.
 fn in_tests(path: &str) -> std::path::PathBuf {

@@ -22,3 +22,4 @@ pub(crate) mod peer_failure;
 pub(crate) mod prefer_near;
 mod readiness;
 mod second_uplink;
+mod vpn;
