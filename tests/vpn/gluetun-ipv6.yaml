@@ -3,6 +3,7 @@ services:
   vpn:
     extends: {file: services.yaml, service: client}
     command: gluetun.sh wireguard 3
+    sysctls: {net.ipv6.conf.all.disable_ipv6: 0}
   app:
     extends: {file: services.yaml, service: app}
     network_mode: service:vpn

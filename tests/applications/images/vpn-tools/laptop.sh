@@ -6,7 +6,9 @@ set -eu
 . /usr/local/bin/tunnels.sh
 
 if [ "$1" = openvpn ]; then
-    openvpn_client "$2" "$3"
+    # This tunnel has no IPv6, which would go directly.
+    ip -6 route del default
+    openvpn_client "$2" "$3" local
 else
     wireguard_client 2 "$2:$3" '0.0.0.0/0, ::/0' 'Address = 10.8.0.2, fd08::2' 'MTU = 1280' >/etc/wireguard/wg0.conf
     wg-quick up wg0

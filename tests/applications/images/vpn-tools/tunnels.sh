@@ -21,9 +21,10 @@ wireguard_server() {
     printf '%s\n' '[Interface]' "PrivateKey = $(cat /etc/wireguard/server.key)" 'ListenPort = 51820' "$@"
 }
 
-# openvpn_client HOST PORT: returns once the tunnel has all IPv4 traffic.
+# openvpn_client HOST PORT [local]: returns once the tunnel has all IPv4 traffic. A local host needs no gateway.
 openvpn_client() {
-    openvpn --client --remote "$1" "$2" --nobind --dev tun0 --redirect-gateway def1 --writepid /run/openvpn.pid \
+    openvpn --client --remote "$1" "$2" --nobind --dev tun0 --redirect-gateway def1 ${3:+"$3"} \
+        --writepid /run/openvpn.pid \
         --ca /etc/openvpn/server.crt --cert /etc/openvpn/client.crt --key /etc/openvpn/client.key &
     until ip route | grep -q '^128.0.0.0/1 '; do sleep 0.5; done
 }

@@ -84,3 +84,19 @@ impl VpnCase {
         self.name == "gluetun-wireguard"
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::applications::vpn::table::Table;
+
+    #[test]
+    fn no_record_lets_a_packet_leave_while_the_tunnel_is_down() {
+        let is_client = |case: &VpnCase| matches!(case.kind, Kind::Client { .. });
+        for case in VpnCase::all().into_iter().filter(is_client) {
+            let record = Table::read(&case.record_file()).unwrap();
+            let packets = &record.rows["tunnel down: packets that arrive around the tunnel"];
+            assert_eq!(packets, &["none"; 4], "{}", case.name);
+        }
+    }
+}

@@ -36,7 +36,7 @@ impl<'a> Outside<'a> {
             .into_iter()
             .flat_map(|tunnel| cases.iter().map(move |case| tunnel.outside_port(case)));
         let mut rules = vec!["add table inet around".to_owned()];
-        rules.push("add chain inet around all { type filter hook input priority 0; }".to_owned());
+        rules.push("add chain inet around input { type filter hook input priority 0; }".to_owned());
         let mut script = vec!["outside.sh".to_owned()];
         for port in ports {
             rules.extend(counting_rules(port));
@@ -118,7 +118,7 @@ fn counting_rules(port: u16) -> Vec<String> {
     let [ipv4, ipv6] = INTERNET;
     let mut rules = vec![
         format!("add chain inet around port{port}"),
-        format!("add rule inet around all iif {} jump port{port}", weft_rig::HOST_LINK),
+        format!("add rule inet around input iif {} jump port{port}", weft_rig::HOST_LINK),
     ];
     for protocol in ["tcp", "udp"] {
         for host in [format!("ip daddr {ipv4}"), format!("ip6 daddr {ipv6}")] {

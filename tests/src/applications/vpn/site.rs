@@ -15,7 +15,7 @@ use std::process::Command;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use weft_rig::guest::GuestConfig;
-use weft_rig::{Host, Rig, poll};
+use weft_rig::{Host, Rig};
 
 /// Megabytes for a guest, which keeps Docker's files in memory.
 const GUEST_MEMORY: u32 = 2048;
@@ -99,8 +99,9 @@ impl<'a> Site<'a> {
             } else {
                 format!("name=^{}-{service}-1$", case.name)
             };
-            let id = self.engine_of(service).run(&["ps", "--quiet", "--filter", &filter])?;
-            ensure!(id.lines().count() == 1, "{service} does not have one container: {id:?}");
+            let list = ["ps", "--latest", "--quiet", "--filter", &filter];
+            let id = self.engine_of(service).run(&list)?;
+            ensure!(!id.is_empty(), "{service} has no container");
             let mut containers = self.containers.lock().unwrap_or_else(PoisonError::into_inner);
             containers.insert((case.name, service), id);
         }
@@ -143,8 +144,9 @@ impl<'a> Site<'a> {
     ) -> anyhow::Result<String> {
         let id = self.container(case, service)?;
         let log = || self.engine_of(service).run(&["logs", &id]).unwrap_or_default();
-        poll::with_backoff(self.machines.timeout(), || ready_line(&log()))
-            .with_context(|| format!("{service} does not get ready:\n{}", log()))
+        let ready = self.rig.wait_for(service, self.machines.timeout(), || ready_line(&log()));
+        // The container's log says more than those of the daemons.
+        ready.ok().with_context(|| format!("{service} does not get ready:\n{}", log()))
     }
 
     pub(super) fn take_tunnel_down(&self, case: &VpnCase) -> anyhow::Result<()> {
