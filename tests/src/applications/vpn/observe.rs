@@ -91,6 +91,8 @@ impl Observer<'_> {
             let seen = packets.iter().map(|count| if *count == 0 { "none" } else { "some" });
             let row = tunnel.row("packets that arrive around the tunnel");
             table.rows.insert(row, seen.map(str::to_owned).collect());
+        }
+        if is_client && tunnel == Tunnel::Up {
             table.rows.insert("vpn says".to_owned(), vec![self.site.readiness(self.case, "vpn")?]);
         }
         Ok(table)
