@@ -15,7 +15,7 @@ const CURRENT_DEFAULTS: &str = r#"{"experimental": true, "ip6tables": true}"#;
 /// Starts Docker in a guest, where only some directories can be written. Its log goes to `$0`.
 const START_IN_GUEST: &str = r#"
     echo '{"deprecated-key-path": "/run/docker-key.json"}' >/run/docker.json
-    setsid dockerd --config-file /run/docker.json >"$0" 2>&1 &"#;
+    XDG_RUNTIME_DIR=/run setsid dockerd --config-file /run/docker.json >"$0" 2>&1 &"#;
 
 pub(super) struct Engine {
     host: Host,

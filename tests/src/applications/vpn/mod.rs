@@ -9,7 +9,6 @@ mod outside;
 mod site;
 mod table;
 
-use super::run::in_parallel;
 use super::{Images, Orchestrator};
 use crate::Machines;
 pub use case::VpnCase;
@@ -37,7 +36,7 @@ impl VpnJudge {
     /// Records what happens under an orchestrator as the right outcomes.
     pub fn record(&self, judge: &Orchestrator) -> anyhow::Result<()> {
         let site = Site::start(judge, &Machines::Namespaces, &self.images, &self.cases)?;
-        in_parallel(&self.cases, |case| {
+        site.for_each(&self.cases, |case| {
             site.set_up(case)?;
             let observer = Observer { site: &site, case, expected: None };
             let mut table = observer.observe(Tunnel::Up)?;
@@ -59,7 +58,7 @@ impl VpnJudge {
         let site = Site::start(orchestrator, machines, &self.images, &self.cases)?;
         let mut differences = Vec::new();
         let mut running = Vec::new();
-        let started = in_parallel(&self.cases, |case| Ok(site.set_up(case)))?;
+        let started = site.for_each(&self.cases, |case| Ok(site.set_up(case)))?;
         for ((case, record), started) in self.cases.iter().zip(&records).zip(started) {
             match started {
                 Ok(()) => running.push(Observer { site: &site, case, expected: Some(record) }),
@@ -68,10 +67,10 @@ impl VpnJudge {
         }
         for tunnel in [Tunnel::Up, Tunnel::Down] {
             if tunnel == Tunnel::Down {
-                in_parallel(&running, |observer| site.take_tunnel_down(observer.case))?;
+                site.for_each(&running, |observer| site.take_tunnel_down(observer.case))?;
             }
             let compare = |when: &str| {
-                let found = in_parallel(&running, |it| Ok(it.differences(tunnel, when)))?;
+                let found = site.for_each(&running, |it| Ok(it.differences(tunnel, when)))?;
                 anyhow::Ok(found.concat())
             };
             differences.extend(compare("")?);

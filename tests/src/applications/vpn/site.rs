@@ -90,6 +90,18 @@ impl<'a> Site<'a> {
         matches!(self.orchestrator, Orchestrator::Weft(_))
     }
 
+    /// Does something for all cases at once, or on guests, which have one slow processor, in turns.
+    pub(super) fn for_each<C: Sync, T: Send>(
+        &self,
+        cases: &[C],
+        work: impl Fn(&C) -> anyhow::Result<T> + Sync,
+    ) -> anyhow::Result<Vec<T>> {
+        match self.machines {
+            Machines::Namespaces => in_parallel(cases, work),
+            Machines::Guests(_) => cases.iter().map(work).collect(),
+        }
+    }
+
     /// Deploys a case, and waits until its containers are ready and its laptop is connected.
     pub(super) fn set_up(&self, case: &VpnCase) -> anyhow::Result<()> {
         self.deploy(case.name, case.port, self.machines.timeout() * 2)?;
