@@ -192,6 +192,26 @@ pub(crate) fn keep_half_closed_connections(netns: &Netns) {
     }
 }
 
+/// Configures a new namespace that routes, which starts with the host's values: enables forwarding, and
+/// disables the reverse path filter because replies do not follow the main routing table.
+pub(crate) fn set_router_sysctls(netns: &Netns) -> Result<(), sysctl::SysctlError> {
+    for (key, value) in [
+        ("net/ipv4/ip_forward", "1"),
+        ("net/ipv4/conf/all/rp_filter", "0"),
+        ("net/ipv4/conf/default/rp_filter", "0"),
+        ("net/ipv4/conf/all/accept_redirects", "0"),
+        ("net/ipv4/conf/all/send_redirects", "0"),
+        ("net/ipv4/conf/default/send_redirects", "0"),
+    ] {
+        sysctl::set(netns, key, value)?;
+    }
+    if sysctl::has_ipv6() {
+        sysctl::set(netns, "net/ipv6/conf/default/disable_ipv6", "0")?;
+        sysctl::set(netns, "net/ipv6/conf/all/forwarding", "1")?;
+    }
+    Ok(())
+}
+
 /// Turns on what the routing mesh needs.
 pub(crate) fn enable_forwarding(sysctls: &Path, need: Need) -> io::Result<()> {
     let mut off = low(sysctls, need).into_iter().filter(|low| low.setting.need != Need::Machine);

@@ -44,6 +44,7 @@ pub mod ingress;
 mod ipv6_relay;
 pub mod kernel_settings;
 pub mod kernel_tables;
+mod links;
 mod lost_tasks;
 mod mac;
 mod netns_paths;

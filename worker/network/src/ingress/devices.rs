@@ -5,15 +5,15 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 use weft_kernel::netlink::{
-    AddressCache, AddressOptions, Alias, Device, Family, IfName, Netlink, NetlinkError, VethEnd,
-    Vni, VxlanSpec, vxlan_overhead,
+    AddressCache, Alias, Device, Family, IfName, Netlink, NetlinkError, VethEnd, Vni, VxlanSpec,
+    vxlan_overhead,
 };
 use weft_kernel::netns::Netns;
 use weft_kernel::sysctl;
-use weft_kernel::sysctl::SysctlError;
 use weft_proto::addr::NodeNumber;
 
 use crate::kernel_settings::{Need, SYSCTLS, enable_forwarding};
+use crate::links::{self, ensure_up, set_only_address};
 
 use super::error::MeshError;
 use super::mesh::Mesh;
@@ -65,26 +65,6 @@ pub(super) async fn host_underlay(
         port,
         mtu: mtu.min(MAX_PACKET).saturating_sub(overhead),
     })
-}
-
-/// Configures a new namespace that routes, which starts with the host's values: enables forwarding, and
-/// disables the reverse path filter because replies do not follow the main routing table.
-pub(crate) fn set_router_sysctls(inner: &Netns) -> Result<(), SysctlError> {
-    for (key, value) in [
-        ("net/ipv4/ip_forward", "1"),
-        ("net/ipv4/conf/all/rp_filter", "0"),
-        ("net/ipv4/conf/default/rp_filter", "0"),
-        ("net/ipv4/conf/all/accept_redirects", "0"),
-        ("net/ipv4/conf/all/send_redirects", "0"),
-        ("net/ipv4/conf/default/send_redirects", "0"),
-    ] {
-        sysctl::set(inner, key, value)?;
-    }
-    if sysctl::has_ipv6() {
-        sysctl::set(inner, "net/ipv6/conf/default/disable_ipv6", "0")?;
-        sysctl::set(inner, "net/ipv6/conf/all/forwarding", "1")?;
-    }
-    Ok(())
 }
 
 /// Returns the settings of the host that this mesh needs.
@@ -203,37 +183,11 @@ pub(super) async fn delete_own_link(netlink: &Netlink, name: &IfName) -> Result<
     }
 }
 
-/// Sets a link up, unless it is up already.
-pub(crate) async fn ensure_up(device: &Device) -> Result<(), NetlinkError> {
-    if device.observe().await?.up {
-        return Ok(());
-    }
-    device.set_up().await
-}
-
 /// Waits until a link has a carrier. The kernel reports it shortly after both ends are up, and
 /// silently drops packets sent before.
 pub(super) async fn wait_for_carrier(device: &Device) -> Result<(), MeshError> {
-    if crate::task::links::wait_for_carrier(device).await? {
+    if links::wait_for_carrier(device).await? {
         return Ok(());
     }
     Err(MeshError::NoCarrier(device.name().clone()))
-}
-
-/// Sets the only address of a link within the address's family.
-pub(crate) async fn set_only_address(device: &Device, wanted: IpNet) -> Result<(), NetlinkError> {
-    let mut there = false;
-    for found in device.addresses().await? {
-        if found.net == wanted {
-            there = true;
-        } else if found.net.addr().is_ipv4() == wanted.addr().is_ipv4() {
-            device.delete_address(found.net).await?;
-        }
-    }
-    if there {
-        return Ok(());
-    }
-    // No other host can have the address, so skip duplicate address detection.
-    let at_once = AddressOptions { nodad: true, ..AddressOptions::default() };
-    device.add_address(wanted, at_once).await
 }

@@ -56,12 +56,11 @@ use weft_proto::{NodeId, TaskId};
 use crate::dataplane::{IngressPlane, MeshUnderlay};
 use crate::drift::ManagedNetns;
 use crate::firewall::{FilteredPorts, PortsToFilter};
-use crate::kernel_settings::Need;
+use crate::kernel_settings::{Need, set_router_sysctls};
 use crate::router_ports;
 use crate::rules::{Ruleset, TableChange, TableSync};
 use weft_desired::Desired;
 
-pub(crate) use devices::{ensure_up, set_only_address, set_router_sysctls};
 pub use error::OpenError;
 pub use path_check::{MeshPath, PathEnd, check_path};
 pub use port_status::{PortStatus, port_status};

@@ -13,13 +13,14 @@ use weft_kernel::sysctl;
 use weft_proto::TaskId;
 use weft_proto::error_chain::error_chain;
 
-use super::devices::{delete_own_link, ensure_up, set_only_address, wait_for_carrier};
+use super::devices::{delete_own_link, wait_for_carrier};
 use super::error::MeshError;
 use super::mesh::{Mesh, TaskEndpoint};
 use super::names::{REPLY_PRIORITY, REPLY_TABLE, port_alias, port_macs, port_name};
 use super::routes::derived_ipv6;
 use crate::EXT0;
 use crate::kernel_settings::has_disabled_ipv6;
+use crate::links::{ensure_up, set_only_address};
 
 /// Parameters of a fully configured veth pair. It is not checked again while they stay the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,10 +1,10 @@
 //! Attaches a task's namespace to its networks: veth pairs, addresses and load balancing rules.
 
 use super::gateway::{Gateway, GatewayPlan};
-use super::links::{disable_ipv6, ensure_veth, wait_for_carrier};
 use super::vip::{Balancer, Vips};
 use super::{bound_servers, subnet_routes, untracked_dns, vip};
 use crate::error::NetworkError;
+use crate::links::{disable_ipv6, ensure_veth, wait_for_carrier};
 use crate::netns_paths::NetnsPaths;
 use crate::node_networks::{TaskLink, TaskNet};
 use crate::overlay::{OverlayDevices, alias, port_name};

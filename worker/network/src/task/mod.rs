@@ -3,7 +3,6 @@
 mod attach;
 mod bound_servers;
 pub mod gateway;
-pub(crate) mod links;
 mod resolver;
 pub mod standalone;
 mod subnet_routes;

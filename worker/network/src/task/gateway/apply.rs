@@ -3,13 +3,12 @@
 use super::plan::{Exit, GatewayPlan};
 use super::rules::rules;
 use crate::error::NetworkError;
-use crate::ingress::{ensure_up, set_only_address, set_router_sysctls};
 use crate::ipv6_relay::Ipv6Relay;
-use crate::kernel_settings::{has_disabled_ipv6, keep_half_closed_connections};
+use crate::kernel_settings::{has_disabled_ipv6, keep_half_closed_connections, set_router_sysctls};
+use crate::links::{disable_ipv6, ensure_up, ensure_veth, set_only_address, wait_for_carrier};
 use crate::netns_paths::NetnsPaths;
 use crate::overlay::{alias, disable_bridge_netfilter};
 use crate::rules::TableSync;
-use crate::task::links::{disable_ipv6, ensure_veth, wait_for_carrier};
 use ipnet::IpNet;
 use std::collections::BTreeSet;
 use tracing::warn;

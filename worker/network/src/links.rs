@@ -1,7 +1,8 @@
-//! Creates the veth pairs of a task and of its gateway.
+//! Sets up the links of tasks, their gateways and the routing mesh.
 
+use ipnet::IpNet;
 use std::time::Duration;
-use weft_kernel::netlink::{Device, Netlink, NetlinkError, OperState, VethEnd};
+use weft_kernel::netlink::{AddressOptions, Device, Netlink, NetlinkError, OperState, VethEnd};
 use weft_kernel::sysctl::{self, SysctlError};
 
 /// Polls of a link's carrier, for three seconds in total: the kernel's link watcher reports up to
@@ -22,7 +23,7 @@ pub(crate) async fn wait_for_carrier(device: &Device) -> Result<bool, NetlinkErr
 }
 
 /// Creates or adopts a veth pair. An incomplete or mismatched pair is recreated.
-pub(super) async fn ensure_veth(
+pub(crate) async fn ensure_veth(
     outside: &Netlink,
     port: &VethEnd,
     inside: &Netlink,
@@ -41,7 +42,7 @@ pub(super) async fn ensure_veth(
 
 /// Turns IPv6 off for a link. It would otherwise have a multicast route, and VPN clients take any
 /// route of IPv6 as a way to their servers.
-pub(super) fn disable_ipv6(eth: &Device) -> Result<(), SysctlError> {
+pub(crate) fn disable_ipv6(eth: &Device) -> Result<(), SysctlError> {
     let (netns, key) =
         (eth.netlink().netns(), format!("net/ipv6/conf/{}/disable_ipv6", eth.name()));
     // The setting is missing where the kernel has no IPv6, or the link's MTU is too small for it.
@@ -49,4 +50,30 @@ pub(super) fn disable_ipv6(eth: &Device) -> Result<(), SysctlError> {
         sysctl::set(netns, &key, "1")?;
     }
     Ok(())
+}
+
+/// Sets a link up, unless it is up already.
+pub(crate) async fn ensure_up(device: &Device) -> Result<(), NetlinkError> {
+    if device.observe().await?.up {
+        return Ok(());
+    }
+    device.set_up().await
+}
+
+/// Sets the only address of a link within the address's family.
+pub(crate) async fn set_only_address(device: &Device, wanted: IpNet) -> Result<(), NetlinkError> {
+    let mut there = false;
+    for found in device.addresses().await? {
+        if found.net == wanted {
+            there = true;
+        } else if found.net.addr().is_ipv4() == wanted.addr().is_ipv4() {
+            device.delete_address(found.net).await?;
+        }
+    }
+    if there {
+        return Ok(());
+    }
+    // No other host can have the address, so skip duplicate address detection.
+    let at_once = AddressOptions { nodad: true, ..AddressOptions::default() };
+    device.add_address(wanted, at_once).await
 }
