@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 const READERS: &[(&str, &str, &str)] = &[
     ("proto", "convert::older_records", "releases without fields for reasons"),
     ("proto/restic", "error", "restic"),
+    ("proto/restic", "process", "restic"),
     ("manager/commands", "user::oidc::answer", "Dex"),
     ("worker/network", "firewall::mesh_rules", "iptables"),
     ("worker/runtime", "engine::access", "the container engine"),

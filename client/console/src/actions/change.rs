@@ -84,9 +84,9 @@ impl FromRequestParts<Console> for Change {
 
 impl Change {
     /// Returns what the user has typed. A dialog that opens has nothing yet, and checks `stand_in`.
-    pub(super) fn typed_or<T>(&self, typed: Option<T>, stand_in: T) -> Result<T> {
+    pub(super) fn typed_or<T>(&self, field: &str, typed: Option<T>, stand_in: T) -> Result<T> {
         let stand_in = self.options.check.then_some(stand_in);
-        typed.or(stand_in).ok_or_else(|| ApiError::invalid("the request lacks the new value"))
+        typed.or(stand_in).ok_or_else(|| ApiError::invalid(format!("the request lacks {field:?}")))
     }
 
     /// Checks or makes the change, whichever was asked for.

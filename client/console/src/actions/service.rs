@@ -168,7 +168,7 @@ async fn scale(
     Path(target): Path<String>,
     Json(new): Json<Scale>,
 ) -> Result<Response> {
-    let edit = change.typed_or(new.replicas.map(Edit::Scale), Edit::Nothing)?;
+    let edit = change.typed_or("replicas", new.replicas.map(Edit::Scale), Edit::Nothing)?;
     change.answer(OnService { target, command: Command::Update(edit) }).await
 }
 
@@ -182,7 +182,7 @@ async fn change_image(
     Path(target): Path<String>,
     Json(new): Json<NewImage>,
 ) -> Result<Response> {
-    let edit = change.typed_or(new.image.map(Edit::Image), Edit::Force)?;
+    let edit = change.typed_or("image", new.image.map(Edit::Image), Edit::Force)?;
     change.answer(OnService { target, command: Command::Update(edit) }).await
 }
 
@@ -223,6 +223,6 @@ async fn set_variable(
     Json(variable): Json<Variable>,
 ) -> Result<Response> {
     let typed = (!variable.name.is_empty()).then_some(Edit::Variable(variable));
-    let edit = change.typed_or(typed, Edit::Force)?;
+    let edit = change.typed_or("name", typed, Edit::Force)?;
     change.answer(OnService { target, command: Command::Update(edit) }).await
 }
