@@ -43,7 +43,7 @@ export const mayAudit = () => !store.me.stack && ['admin', ''].includes(store.me
 
 // Finds an object as commands do: by its ID, its name, or a unique prefix of its ID. Of a slot's tasks, the present one.
 export function find(objects, target) {
-  if (objects.has(target)) return objects.get(target);
+  if (objects instanceof Map && objects.has(target)) return objects.get(target);
   const all = [...objects.values()];
   const named = all.filter(({ name }) => name === target).sort((a, b) => Boolean(b.wanted) - Boolean(a.wanted) || b.since - a.since);
   const begun = all.filter(({ id }) => id.startsWith(target));
