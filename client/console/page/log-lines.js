@@ -4,7 +4,7 @@
 import { h } from './dom.js';
 import { styled } from './ansi.js';
 import { clock } from './format.js';
-import { untilReadable } from './remote.js';
+import { missedBy, untilReadable } from './remote.js';
 import { stream } from './stream.js';
 
 const TASK_COLORS = ['blue', 'magenta', 'cyan', 'green', 'yellow'];
@@ -97,7 +97,7 @@ class LastLines extends HTMLElement {
     const missing = await read({ target, stack, until, tail }, signal, (line) => (line.note && line.mark !== 'replaced' ? notes.push(line.text) : lines.push(line))).catch((error) => {
       notes.push(error.message);
       isBroken = !(error.status < 500);
-      return [];
+      return missedBy(error);
     });
     if (signal.aborted) return;
     const output = h('div.output', { tabindex: 0 }, lines.slice(-Number(tail)).map((line) => row(line, Boolean(until))),

@@ -4,7 +4,7 @@ import { h } from './dom.js';
 import { isFormatted, logControls, selection } from './log-controls.js';
 import { readable } from './log-json.js';
 import { read, row } from './log-lines.js';
-import { untilReadable } from './remote.js';
+import { missedBy, untilReadable } from './remote.js';
 import { find, store } from './store.js';
 import { sleep } from './stream.js';
 import { plural } from './format.js';
@@ -82,6 +82,7 @@ class Logs extends HTMLElement {
       else this.trouble = 'The logs ended; reconnecting.';
     } catch (error) {
       if (signal.aborted) return true;
+      missing = missedBy(error);
       if (error.status < 500) this.state = 'ended';
       this.trouble = error.status < 500 ? error.message : `Not up to date: ${error.message}`;
     }

@@ -4,12 +4,9 @@
 import { h, refresh } from './dom.js';
 import { read } from './log-lines.js';
 import { visit } from './parameters.js';
+import { missedBy, untilReadable } from './remote.js';
 import { store } from './store.js';
-import { sleep } from './stream.js';
 import { empty } from './tables.js';
-
-// In milliseconds.
-const RETRY = 2_000;
 
 /**
  * The one page for all that a user of one stack cannot see. It is the same whether the object exists or not.
@@ -37,13 +34,16 @@ async function askForLogs(target) {
   /** @type {typeof asked} */
   const answer = { visit: visit() };
   asked = answer;
+  const { signal } = new AbortController();
   while (answer.visit === visit()) {
     // Managers refuse unless the user may read a record or a line of it.
-    answer.error = await read({ target, tail: 1 }, new AbortController().signal, () => {}).then(() => undefined, (error) => error);
+    answer.error = await read({ target, tail: 1 }, signal, () => {}).then(() => undefined, (error) => error);
     answer.hasLogs = !answer.error;
     refresh();
-    if (answer.hasLogs || (answer.error?.status ?? 500) < 500) return;
-    await sleep(RETRY);
+    if (!answer.error) return;
+    const nodes = missedBy(answer.error);
+    if (!nodes.length && (answer.error.status ?? 500) < 500) return;
+    await untilReadable(nodes, signal);
   }
 }
 

@@ -60,6 +60,10 @@ export function remote(path, interval = INTERVAL) {
   return entry;
 }
 
+// The nodes that a read of logs has missed if it failed. Only its node knows a removed task, so "not found" may end when
+// a node returns. The error does not say which: it counts as one whose state is unknown.
+export const missedBy = (error) => (error.status === 404 ? ['unknown'] : []);
+
 // Waits until logs are worth reading again: the cluster answers, and so may one of the nodes that were missing, if any.
 export async function untilReadable(nodes, signal) {
   const began = Date.now();
