@@ -50,7 +50,7 @@ class Dialogs(unittest.TestCase):
 
     def as_the_operator_of_a_stack(self, row: Row) -> None:
         page = row.prepare()
-        with signed_in(row.stack.operator(), page) as browser:
+        with signed_in(row.stack.operator(row.operator_options), page) as browser:
             if row.is_for_stacks:
                 self.use(browser, row)
             else:

@@ -54,8 +54,8 @@ class Stack:
         weft(f"{kind} create {self.label} {name} {'-' if data else ''}", stdin=data)
         return name
 
-    def operator(self) -> str:
-        name, _ = user(f"otto-{self.name}", f"--role operator --stack {self.name}")
+    def operator(self, options: str = "") -> str:
+        name, _ = user(f"otto-{self.name}", f"--role operator --stack {self.name} {options}")
         self.check.addCleanup(weft, f"user rm {name}")
         return name
 

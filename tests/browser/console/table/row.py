@@ -14,6 +14,8 @@ class Row(ABC):
     # Whether the operator of a stack may use it, and whether viewers may see its page.
     is_for_stacks = True
     is_shown_to_viewers = True
+    # What that operator must be allowed for it, as options of `weft user create`.
+    operator_options = ""
     # Whether the colleague's change is still there once the user has seen it, and has confirmed again.
     keeps_the_other_change = True
     # False if the object never changes. Then it is the manager who refuses what the colleague has made wrong.

@@ -74,6 +74,8 @@ class RunNow(ServiceRow):
 
 class ChangeImage(ServiceRow):
     function, button = "changeImage", "Change image"
+    # No registry has the image, and the user of a stack may not take it from a node otherwise.
+    operator_options = "--allow image=localhost:1/shop"
 
     def texts(self) -> dict[str, str]:
         return {"Image": NEXT_IMAGE}
