@@ -75,7 +75,7 @@ class Logs extends HTMLElement {
       Object.assign(this, { lines: [], notices: new Set(), away: new Map(), missed: 0, trouble: '', state: follow && !this.pattern ? 'following' : 'loading' });
       this.schedule();
     };
-    let missing = [];
+    let missing;
     try {
       missing = await read({ ...this.query, tail: this.page, follow }, signal, (line) => this.add(line), opened);
       if (hasEnded() || (this.query.target && !this.hasAttribute('single') && !find(store.services, this.query.target))) this.state = 'ended';
