@@ -5,7 +5,7 @@ import unittest
 from cluster import FILES, until, weft
 from console.form import Form
 from console.scene import NEXT_IMAGE, signed_in
-from console.stack import Stack
+from console.stack import Stack, wait_for_data
 from selenium.webdriver.common.keys import Keys
 
 
@@ -104,6 +104,7 @@ class Inputs(unittest.TestCase):
     def test_a_restore_into_a_new_volume_names_the_rule_for_names_and_stops_nothing(self) -> None:
         volume = f"{self.stack.name}_data"
         self.stack.deploy(volumes={"data": {}}, web=self.stack.site("echo x >/data/day", volumes=["data:/data"]))
+        wait_for_data(volume)
         weft(f"volume backup {volume} --to nas")
         tasks = self.stack.tasks()
         with signed_in("ada", f"volumes/{volume}") as browser:

@@ -4,6 +4,7 @@ import unittest
 
 from cluster import in_api, until, weft
 from console.scene import local_console, signed_in
+from console.stack import wait_for_data
 
 
 class Repairs(unittest.TestCase):
@@ -45,6 +46,7 @@ class Repairs(unittest.TestCase):
     def test_a_backup_is_restored_and_that_is_undone(self) -> None:
         weft("volume update shop_data --label-add weft.backup.schedule=manual")
         in_api("echo monday >/data/day")
+        wait_for_data("shop_data")
         with signed_in("ada", "volumes/shop_data") as browser:
             browser.click("Back up now")
             browser.confirm("weft volume backup shop_data", "is backed up")

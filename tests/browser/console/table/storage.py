@@ -4,6 +4,7 @@ import json
 
 from cluster import FILES, weft
 from console.scene import IMAGE, docker
+from console.stack import wait_for_data
 from console.table.row import Row
 
 
@@ -65,6 +66,7 @@ class VolumeRow(Row):
         self.name = f"{self.stack.name}_data"
         self.stack.deploy(volumes={"data": {}}, web=self.stack.site(volumes=["data:/data"]))
         self.stack.run("echo monday >/data/day")
+        wait_for_data(self.name)
         return f"volumes/{self.name}"
 
     def interfere(self) -> None:
