@@ -4,7 +4,7 @@ import { h } from './dom.js';
 import { isFormatted, logControls, selection } from './log-controls.js';
 import { readable } from './log-json.js';
 import { read, row } from './log-lines.js';
-import { untilReadable } from './remote.js';
+import { missedBy, untilReadable } from './remote.js';
 import { find, store } from './store.js';
 import { sleep } from './stream.js';
 import { plural } from './format.js';
@@ -75,13 +75,14 @@ class Logs extends HTMLElement {
       Object.assign(this, { lines: [], notices: new Set(), away: new Map(), missed: 0, trouble: '', state: follow && !this.pattern ? 'following' : 'loading' });
       this.schedule();
     };
-    let missing = [];
+    let missing;
     try {
       missing = await read({ ...this.query, tail: this.page, follow }, signal, (line) => this.add(line), opened);
       if (hasEnded() || (this.query.target && !this.hasAttribute('single') && !find(store.services, this.query.target))) this.state = 'ended';
       else this.trouble = 'The logs ended; reconnecting.';
     } catch (error) {
       if (signal.aborted) return true;
+      missing = missedBy(error);
       if (error.status < 500) this.state = 'ended';
       this.trouble = error.status < 500 ? error.message : `Not up to date: ${error.message}`;
     }
