@@ -59,7 +59,7 @@ class Inputs(unittest.TestCase):
             self.assertNotIn("hunter2", form.text())
             self.assertEqual(form.field("Value").value_of_css_property("-webkit-text-security"), "disc")
             form.field("Show the value").click()
-            browser.sees("hunter2", "dialog")
+            self.assertEqual(form.value("Value"), "hunter2")
             self.assertEqual(form.field("Value").value_of_css_property("-webkit-text-security"), "none")
 
     def test_a_typed_secret_gets_no_unseen_line_break(self) -> None:
