@@ -72,10 +72,10 @@ class Outcomes(unittest.TestCase):
                     form = Form(browser, button, within)
                     objection, is_open = form.objection(), form.can_be_confirmed()
                     form.close()
-                    self.assertIn("bind mount", objection)
+                    self.assertIn("backups of the node", objection)
                     self.assertFalse(is_open)
             browser.click("Shell")
-            browser.sees("bind mount", "weft-shell [role=status]")
+            browser.sees("backups of the node", "weft-shell [role=status]")
             self.assertEqual(browser.texts("weft-shell [role=status] button"), [])
             # The manager lets operators restart it, so the page must too.
             before = self.stack.tasks()
