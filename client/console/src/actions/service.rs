@@ -172,6 +172,13 @@ async fn scale(
     change.answer(OnService { target, command: Command::Update(edit) }).await
 }
 
+/// What is checked until the user has typed an image or a variable. A restart would not do: managers
+/// allow that to users who may not change what the tasks run.
+fn change_of_the_task() -> Edit {
+    let name = "CONSOLE_CHECK".to_owned();
+    Edit::Variable(Variable { name, value: Some(String::new()), is_new: false })
+}
+
 #[derive(Debug, Deserialize)]
 struct NewImage {
     image: Option<String>,
@@ -182,7 +189,7 @@ async fn change_image(
     Path(target): Path<String>,
     Json(new): Json<NewImage>,
 ) -> Result<Response> {
-    let edit = change.typed_or(new.image.map(Edit::Image), Edit::Force)?;
+    let edit = change.typed_or(new.image.map(Edit::Image), change_of_the_task())?;
     change.answer(OnService { target, command: Command::Update(edit) }).await
 }
 
@@ -223,6 +230,6 @@ async fn set_variable(
     Json(variable): Json<Variable>,
 ) -> Result<Response> {
     let typed = (!variable.name.is_empty()).then_some(Edit::Variable(variable));
-    let edit = change.typed_or(typed, Edit::Force)?;
+    let edit = change.typed_or(typed, change_of_the_task())?;
     change.answer(OnService { target, command: Command::Update(edit) }).await
 }
