@@ -8,7 +8,6 @@ use weft_kernel::netlink::{
     AddressCache, Alias, Device, Family, IfName, Netlink, NetlinkError, VethEnd, Vni, VxlanSpec,
     vxlan_overhead,
 };
-use weft_kernel::netns::Netns;
 use weft_kernel::sysctl;
 use weft_proto::addr::NodeNumber;
 
