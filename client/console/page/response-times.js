@@ -47,7 +47,7 @@ function plots(service, stats, end) {
   const releases = (entries(service) ?? []).filter((/** @type {{ what: string }} */ entry) => entry.what === 'release');
   return h('div.plots', {}, PERCENTILES.map(([name, key]) => h('figure.plot', { 'data-key': name },
     h('figcaption', {}, h('span.quiet', {}, name), h('span.used', {}, show(stats[key], latency))),
-    plot({ name, points: stats.history.map((point) => point[key]), step: 1000 * stats.step_seconds, end, length: 1000 * Number(seconds()), format: latency, binary: false, least: 1000, releases }))));
+    plot({ name, points: stats.history.map((point) => point[key]), step: 1000 * stats.step_seconds, end, length: 1000 * seconds(), format: latency, binary: false, least: 1000, releases }))));
 }
 
 /** @param {string} service @param {Measured} measured */

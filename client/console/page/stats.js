@@ -14,6 +14,7 @@ const DASH = '–';
 
 const stats = () => remote('/api/stats');
 const RANGE = 'Period of the plots';
+/** @type {[number, string][]} */
 const RANGES = [[3_600, 'Hour'], [86_400, 'Day'], [604_800, 'Week']];
 export const seconds = () => chosen(RANGE, RANGES);
 export const rangeChoice = () => choice(RANGE, RANGES);
