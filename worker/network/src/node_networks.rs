@@ -3,7 +3,7 @@
 
 use super::service_view::ServiceViews;
 pub use super::service_view::ViewCache;
-use super::task::gateway::{GatewayPlan, disables_ipv6};
+use super::task::gateway::{GatewayPlan, leads_out_by_ipv6};
 use super::task::vip::TaskVips;
 use super::{mac_of, service_view};
 use crate::dns::DnsTable;
@@ -350,9 +350,9 @@ fn gateway(
     desired: &Desired,
 ) -> Option<GatewayPlan> {
     super::task::has_gateway(task).then(|| {
-        let is_internal =
-            |link: &TaskLink| networks.get(&link.network).is_some_and(|it| it.internal);
-        let may_leave_by_ipv6 = |link: &TaskLink| !is_internal(link) && !disables_ipv6(task);
+        let may_leave_by_ipv6 = |link: &TaskLink| {
+            networks.get(&link.network).is_some_and(|it| leads_out_by_ipv6(it, task))
+        };
         let slices = desired.peers.values().flat_map(PeerRecord::slices).map(IngressSlice::net);
         let mtu = here.tunnel.as_ref().map_or(here.mtu, |tunnel| tunnel.mtu);
         GatewayPlan::new(links, may_leave_by_ipv6, Ipv4Net::aggregate(&slices.collect()), mtu)

@@ -4,6 +4,7 @@
 mod former_defaults;
 mod refusals;
 mod rollout;
+mod vpn_client;
 
 use crate::leader_stability::ElectionLog;
 use crate::state_hashes::HashMonitor;
@@ -17,6 +18,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 use std::{fmt, fs};
 use tokio::runtime::Runtime;
+use vpn_client::VpnClient;
 use weft_rig::{ContainerTasks, Host, Rig, contract};
 use weft_tests::{Cluster, Docker, LoadOptions, Machines};
 
@@ -132,12 +134,14 @@ pub fn upgrade(binaries: &Binaries, workers_first: bool) -> anyhow::Result<Repor
     let cluster = Cluster::start_on_rig(rig, &Machines::Namespaces, MANAGERS, WORKERS, &[])?;
     let shop = Shop::create(&cluster, &worker, &binaries.old)?;
     deploy(&cluster)?;
+    let vpn = VpnClient::create(&cluster)?;
     let tasks = cluster.wait_running("web", TASKS)?;
     let lasting = lasting_tasks(&cluster, &engine)?;
     let identities = names_and_addresses(&cluster, &tasks)?;
     let calls = failed_calls(&cluster)?.len();
     let elections = ElectionLog::of(&cluster.managers).elected;
-    let targets: Vec<SocketAddr> = cluster.nodes().map(|node| (node.addr(), PORT).into()).collect();
+    let web = cluster.nodes().map(|node| SocketAddr::from((node.addr(), PORT)));
+    let targets: Vec<_> = web.chain([vpn.target()]).collect();
     let options = LoadOptions { pause: PAUSE, ..LoadOptions::default() };
     let load = weft_tests::Load::start(cluster.client.netns(), &targets, options)?;
 
@@ -149,6 +153,9 @@ pub fn upgrade(binaries: &Binaries, workers_first: bool) -> anyhow::Result<Repor
     let replaced = Vec::from_iter(&lasting - &lasting_tasks(&cluster, &engine)?);
     let changed = Vec::from_iter(&identities ^ &names_and_addresses(&cluster, &tasks)?);
     let failed_calls = failed_calls(&cluster)?.split_off(calls);
+    vpn.check_upgraded()?;
+    // Its listener would keep a namespace of the rig alive.
+    drop(vpn);
     let refusal = downgrade_too_late(&cluster, binaries, &worker, &engine);
     cluster.down()?;
     Ok(Report {
@@ -215,6 +222,7 @@ fn lasting_tasks(cluster: &Cluster, engine: &Docker) -> anyhow::Result<BTreeSet<
     for service in ["web", "callers"] {
         found.extend(cluster.processes(&cluster.wait_running(service, TASKS)?)?);
     }
+    found.extend(cluster.processes(&cluster.wait_running(vpn_client::SERVICE, 1)?)?);
     for service in ["web", "callers", former_defaults::UNCHANGED] {
         let ids = cluster
             .command(&format!("service ps -q --filter desired-state=running {service}"), "")?;

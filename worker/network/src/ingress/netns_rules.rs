@@ -136,6 +136,11 @@ fn forward(rules: &mut Ruleset, mesh: &Mesh) {
         Set::new("egress", [Field::InputName]),
         free.map(|(offset, _)| (vec![task_link(*offset)], Vec::new())),
     );
+    let ipv4_only = mesh.tasks.iter().filter(|(_, port)| !port.calls_by_ipv6);
+    rules.set(
+        Set::new("ipv4_only", [Field::InputName]),
+        ipv4_only.map(|(offset, _)| (vec![task_link(*offset)], Vec::new())),
+    );
     egress(rules, mesh);
     let from_others = [VXI, HOST0].map(|name| Value::Ifname(name.to_owned()));
     rules.chain(
@@ -176,9 +181,13 @@ fn egress(rules: &mut Ruleset, mesh: &Mesh) {
         .chain([(Field::Ip6Destination, IpNet::V6(MESH))])
         .map(|(to, pool)| Expr::in_network(to, pool.network(), pool.prefix_len()));
     let published = |to| vec![to, Expr::in_set(SERVICE, "pub"), Expr::accept()];
-    // First, since a port that is published at some addresses only is not taken over at the others.
+    // A VPN client that was started without a gateway has IPv6 on `ext0`, around its tunnel. Deleting its
+    // default route would not do: the kernel then picks a source, and finds the route for replies.
+    let mut eg = vec![vec![Expr::ipv6(), Expr::in_set([Field::InputName], "ipv4_only"), refuse()]];
+    // Before published ports, since one that is published at some addresses only is not taken over at
+    // the others.
     let control = |to| vec![to, node_access::to_control_port(), refuse()];
-    let mut eg: Vec<_> = to_nodes.clone().map(control).into();
+    eg.extend(to_nodes.clone().map(control));
     if mesh.published_everywhere {
         eg.extend(to_nodes.clone().map(published));
     } else {

@@ -14,6 +14,7 @@ use weft_proto::object::Task;
 use weft_proto::spec::{NodeAccess, Protocol};
 use weft_proto::{NodeId, TaskId};
 
+use crate::task::gateway::may_call_by_ipv6;
 use weft_desired::Desired;
 
 /// Docker's usual port for its API without TLS, whose clients are root on the node.
@@ -78,6 +79,8 @@ pub(super) struct TaskEndpoint {
     pub(super) addr: Ipv4Addr,
     /// True if the task may open connections to the outside.
     pub(super) egress: bool,
+    /// False if it opens no connection by IPv6. It still answers IPv6 clients.
+    pub(super) calls_by_ipv6: bool,
     /// The nodes whose programs it may connect to.
     pub(super) node_access: NodeAccess,
 }
@@ -288,7 +291,8 @@ impl Mesh {
             // Internal networks stay internal.
             let node_access =
                 if egress { task.spec.options.granted_node_access } else { NodeAccess::None };
-            let port = TaskEndpoint { task: task.id, addr, egress, node_access };
+            let calls_by_ipv6 = may_call_by_ipv6(task, desired);
+            let port = TaskEndpoint { task: task.id, addr, egress, calls_by_ipv6, node_access };
             if let Some(first) = self.tasks.get(&offset) {
                 let problem = format!("its ingress address {addr} is also {}'s", first.task);
                 problems.insert(task.id, problem);
