@@ -1,6 +1,7 @@
 //! A node keeps failing to set up the network of one running task.
 
 use anyhow::ensure;
+use std::process::Command;
 use weft_tests::Cluster;
 
 /// Puts a foreign link in place of the task's own. The daemon may repair that in between.
@@ -33,5 +34,33 @@ fn a_task_with_a_broken_network_holds_back_no_other_service_and_is_a_problem() -
     weft("service update --force broken")?;
     cluster.get(worker, 8002)?;
     cluster.wait("the end of the problem", || status().filter(|it| !it.contains(title)))?;
+    cluster.down()
+}
+
+#[test]
+fn a_port_that_ipv6_clients_cannot_reach_fails_its_command_and_is_a_problem() -> anyhow::Result<()>
+{
+    let cluster = Cluster::start("norelay", 1, 0)?;
+    let node = cluster.first_manager();
+    cluster.command("service create --name vpn --cap-add NET_ADMIN -- weft whoami", "")?;
+    let task = cluster.command("service ps -q vpn", "")?;
+    let gateway = format!("--net={}/netns/gateway-{}", node.run_dir().display(), task.trim());
+    let mut listen = Command::new("nsenter");
+    listen.args([gateway.as_str(), "socat", "-u", "TCP6-LISTEN:8000,fork", "/dev/null"]);
+    let mut other = node.spawn(&mut listen)??;
+    let listeners = || node.sh_ok(&["nsenter", &gateway, "ss", "-Hltn"]).ok();
+    cluster.wait("the other program", || listeners().filter(|it| it.contains(":8000")))?;
+
+    let cause = "failed to listen for IPv6 clients on port 8000/tcp";
+    let update = node.weft(&["service", "update", "--publish-add", "8001:8000", "vpn"])?;
+    ensure!(!update.success() && update.combined().contains(cause), "{}", update.combined());
+    let status = || Some(node.weft(&["status"]).ok()?.stdout);
+    cluster.wait("the problem", || status().filter(|it| it.contains(cause)))?;
+    cluster.get(node, 8001)?;
+
+    other.kill()?;
+    other.wait()?;
+    cluster.wait("the end of the problem", || status().filter(|it| !it.contains(cause)))?;
+    weft_tests::get_from(node, "http://[::1]:8001/")?;
     cluster.down()
 }

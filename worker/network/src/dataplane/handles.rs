@@ -3,6 +3,7 @@
 
 use crate::dns::Upstreams;
 use crate::error::NetworkError;
+use crate::ipv6_relay::RelayError;
 use crate::node_networks::{NodeNetworks, Overlay, TaskNet};
 use crate::overlay::OverlayDevices;
 use crate::rules::TableSync;
@@ -78,12 +79,13 @@ impl TaskNetHandle {
     }
 
     /// Has its gateway serve the IPv6 clients of the task's ports.
-    pub(super) fn relay_ports(&mut self, desired: &Desired) {
+    pub(super) fn relay_ports(&mut self, desired: &Desired) -> Result<(), RelayError> {
         if let (Some(gateway), Some(net)) = (&mut self.gateway, &self.applied)
             && let (Some(plan), Some(task)) = (&net.gateway, desired.tasks.get(&net.id))
         {
-            gateway.relay(plan, &desired.targets(task));
+            gateway.relay(plan, &desired.targets(task))?;
         }
+        Ok(())
     }
 }
 

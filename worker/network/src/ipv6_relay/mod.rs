@@ -21,7 +21,6 @@ use socket2::{Domain, Socket, Type};
 use weft_kernel::netns::{Netns, NetnsError, NetnsId};
 use weft_proto::spec::Protocol;
 
-use ports::{PORTS_PER_NODE, PORTS_PER_RELAY};
 use thread::RelayThread;
 
 /// Delay after a socket error, such as a lack of descriptors, to avoid a busy loop.
@@ -44,9 +43,9 @@ pub(crate) enum RelayError {
         source: io::Error,
     },
     #[error(
-        "IPv6 clients reach only {relayed} of {wanted} published ports, because a node relays at \
-         most {PORTS_PER_RELAY} to a task without IPv6, and {PORTS_PER_NODE} to all such tasks; \
-         publish fewer ports, or attach the service to a network with IPv6"
+        "IPv6 clients reach only {relayed} of {wanted} published ports, because the node has too \
+         few open files to relay more to a task without IPv6; publish fewer ports, use host \
+         networking, or give the service IPv6"
     )]
     TooManyPorts { relayed: usize, wanted: usize },
 }

@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
+use nix::sys::resource::{Resource, getrlimit};
 use parking_lot::Mutex;
 use tokio_util::task::AbortOnDropHandle;
 use weft_proto::spec::Protocol;
@@ -13,11 +14,16 @@ use super::udp_clients::{CLIENTS, Clients};
 use super::{RelayError, tcp, udp};
 use crate::dns::quota::{Limit, Permit, Quota};
 
-pub(super) const PORTS_PER_RELAY: usize = 1_024;
-pub(super) const PORTS_PER_NODE: usize = 8_192;
+/// Half of the open files that systemd allows a service. It bounds the memory of their sockets.
+const MAX_PORTS: usize = 262_144;
 
-/// Each port takes a descriptor.
-static PORTS: Limit = Limit::new(PORTS_PER_RELAY, PORTS_PER_NODE);
+/// Each port takes a descriptor, and the rest of the daemon keeps half of them.
+static PORTS: LazyLock<Limit> = LazyLock::new(|| {
+    let files = getrlimit(Resource::RLIMIT_NOFILE).ok();
+    let half = files.and_then(|(soft, _)| usize::try_from(soft / 2).ok());
+    let ports = half.unwrap_or(MAX_PORTS).min(MAX_PORTS);
+    Limit::new(ports, ports)
+});
 
 pub(super) struct Ports {
     to: Ipv4Addr,

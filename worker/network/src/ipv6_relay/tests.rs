@@ -182,11 +182,12 @@ fn a_taken_port_is_named_and_tried_again_while_the_others_are_relayed() {
 }
 
 #[test]
-fn the_ports_that_fit_of_a_large_range_are_relayed() {
-    let mut lab = Lab::relaying(&[]);
-    let range: Vec<_> = (1..=20_000).map(|port| (Tcp, port)).collect();
-    let error = lab.sync(&range).unwrap_err();
-    assert!(matches!(error, RelayError::TooManyPorts { relayed: 1_024, wanted: 20_000 }));
-    lab.pair(&lab.server(1_024));
-    assert_eq!(lab.failure(1_025), ErrorKind::ConnectionRefused);
+fn a_range_of_ports_is_relayed_as_far_as_the_open_files_allow() {
+    let range = |last: u16| Vec::from_iter((1..=last).map(|port| (Tcp, port)));
+    let mut lab = Lab::relaying(&range(1_500));
+    let server = lab.server(1_500);
+    lab.pair(&server);
+    let error = lab.sync(&range(u16::MAX)).unwrap_err();
+    assert!(matches!(error, RelayError::TooManyPorts { relayed: 1_500.., wanted: 65_535 }));
+    lab.pair(&server);
 }

@@ -418,8 +418,14 @@ impl<I: IngressPlane> DataPlane<I> {
             attached.extend(netns.map(|netns| (*id, netns)));
         }
         let desired = self.retained.complete(desired);
-        self.tasks.values_mut().for_each(|held| held.relay_ports(&desired));
-        for (id, problem) in self.ingress.reconcile(&desired, &attached, underlay_kind).await {
+        let mut problems = BTreeMap::new();
+        for (id, held) in &mut self.tasks {
+            if let Err(error) = held.relay_ports(&desired) {
+                problems.insert(*id, error_chain(&error));
+            }
+        }
+        problems.extend(self.ingress.reconcile(&desired, &attached, underlay_kind).await);
+        for (id, problem) in problems {
             if let Some(answer @ Ok(_)) = tasks.get_mut(&id) {
                 *answer = Err(problem);
             }

@@ -3,7 +3,7 @@
 use super::plan::{Exit, GatewayPlan};
 use super::rules::rules;
 use crate::error::NetworkError;
-use crate::ipv6_relay::Ipv6Relay;
+use crate::ipv6_relay::{Ipv6Relay, RelayError};
 use crate::kernel_settings::{has_disabled_ipv6, keep_half_closed_connections, set_router_sysctls};
 use crate::links::{disable_ipv6, ensure_up, ensure_veth, set_only_address, wait_for_carrier};
 use crate::netns_paths::NetnsPaths;
@@ -11,14 +11,12 @@ use crate::overlay::{alias, disable_bridge_netfilter};
 use crate::rules::TableSync;
 use ipnet::IpNet;
 use std::collections::BTreeSet;
-use tracing::warn;
 use weft_kernel::netlink::{
     AddressOptions, BadName, BridgeSpec, Device, IfName, Mac, Netlink, NetlinkError, Route,
     RouteFilter, VethEnd,
 };
 use weft_kernel::netns::Netns;
 use weft_proto::TaskId;
-use weft_proto::error_chain::error_chain;
 use weft_proto::spec::Protocol;
 
 /// Only the task sends to it, so all gateways have the same.
@@ -94,14 +92,16 @@ impl Gateway {
     }
 
     /// Serves the IPv6 clients of these ports, if the task has no IPv6. A failure leaves IPv4 working.
-    pub(crate) fn relay(&mut self, plan: &GatewayPlan, ports: &BTreeSet<(Protocol, u16)>) {
+    pub(crate) fn relay(
+        &mut self,
+        plan: &GatewayPlan,
+        ports: &BTreeSet<(Protocol, u16)>,
+    ) -> Result<(), RelayError> {
         let Some(target) = plan.relay_target().filter(|_| weft_kernel::sysctl::has_ipv6()) else {
             self.relay = Ipv6Relay::default();
-            return;
+            return Ok(());
         };
-        if let Err(error) = self.relay.sync(&self.netns, target, ports) {
-            warn!(task = %self.task, error = error_chain(&error), "cannot serve all ports by IPv6");
-        }
+        self.relay.sync(&self.netns, target, ports)
     }
 
     /// Gives the task a link that leads only to the gateway.
