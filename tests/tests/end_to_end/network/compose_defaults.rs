@@ -167,6 +167,27 @@ fn a_vpn_client_can_add_a_route_through_its_default_gateway() -> anyhow::Result<
 }
 
 #[test]
+fn a_vpn_client_keeps_no_route_to_a_removed_node() -> anyhow::Result<()> {
+    let cluster = start("exnode", 1)?;
+    create(&cluster, "vpn --cap-add NET_ADMIN --constraint node.role==manager", "sleep 999")?;
+    sh(
+        &cluster,
+        "vpn.1",
+        "ip route add 192.0.2.0/24 via $(ip route show default | cut -d' ' -f3)",
+    )?;
+    let routes = || sh(&cluster, "vpn.1", "ip route show");
+    let before = routes()?;
+    let (of_worker, kept): (Vec<&str>, Vec<&str>) =
+        before.lines().map(str::trim).partition(|route| route.starts_with("10.255.2.0/24 "));
+    ensure!(of_worker.len() == 1, "{before}");
+
+    weft(&cluster, &format!("node rm --force {}", cluster.workers[0].name()))?;
+    let after = cluster.wait("other routes", || routes().ok().filter(|it| *it != before))?;
+    assert_eq!(Vec::from_iter(after.lines().map(str::trim)), kept);
+    cluster.down()
+}
+
+#[test]
 fn a_vpn_client_reaches_services_after_it_has_taken_over_an_address() -> anyhow::Result<()> {
     let cluster = start("handover", 0)?;
     create(&cluster, "web", "weft whoami")?;

@@ -11,9 +11,10 @@ use crate::overlay::{alias, disable_bridge_netfilter};
 use crate::rules::TableSync;
 use ipnet::IpNet;
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use weft_kernel::netlink::{
     AddressOptions, BadName, BridgeSpec, Device, IfName, Mac, Netlink, NetlinkError, Route,
-    RouteFilter, VethEnd,
+    RouteFilter, TABLE_MAIN, VethEnd,
 };
 use weft_kernel::netns::Netns;
 use weft_proto::TaskId;
@@ -230,9 +231,26 @@ async fn route_exit(
         inside.replace_route(&Route { protocol: UNNAMED_PROTOCOL, ..outside }).await?;
         here.replace_route(&to_task).await?;
     }
-    // Under Compose, a proxy is a neighbor, and so replies to it stay out of a tunnel.
-    for slices in plan.mesh.iter().filter(|_| task.is_ipv4()) {
-        inside.replace_route(&Route::to((*slices).into()).via(router).by(&eth).onlink()).await?;
+    if task.is_ipv4() {
+        route_mesh(&eth, router, plan).await?;
+    }
+    Ok(())
+}
+
+/// Routes the present addresses of the routing mesh through the gateway, and no former ones. Under
+/// Compose, a proxy is a neighbor, and so replies to it stay out of a tunnel.
+async fn route_mesh(eth: &Device, router: IpAddr, plan: &GatewayPlan) -> Result<(), NetlinkError> {
+    let inside = eth.netlink();
+    let wanted: BTreeSet<IpNet> = plan.mesh.iter().copied().map(IpNet::V4).collect();
+    for slices in &wanted {
+        inside.replace_route(&Route::to(*slices).via(router).by(eth).onlink()).await?;
+    }
+    // Neither the default route nor those that the task has added count as ours.
+    let ours = RouteFilter { table: Some(TABLE_MAIN), ..RouteFilter::default() };
+    for route in inside.routes(&ours).await? {
+        if route.gateway == Some(router) && !wanted.contains(&route.destination) {
+            inside.delete_route(&route).await?;
+        }
     }
     Ok(())
 }
