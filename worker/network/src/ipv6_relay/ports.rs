@@ -61,7 +61,8 @@ impl Ports {
         let unwanted: Vec<_> = self.open.extract_if(.., |key, _| !wanted.contains(key)).collect();
         for ((protocol, port), open) in unwanted {
             open.task.abort();
-            // Its socket is closed once it has ended, which is always by cancellation.
+            // Only its end matters, which closes the socket. The error is that cancellation, or a panic
+            // that is in the log.
             let _ = open.task.await;
             if protocol == Protocol::Udp {
                 self.clients.lock().remove_port(port);

@@ -34,13 +34,14 @@ impl RelayThread {
         let (commands, received) = unbounded_channel();
         let (report, started) = sync_channel(1);
         let work = move || {
-            // Neither report can fail: the caller waits for it.
-            match enter(&netns) {
-                Ok(runtime) => {
-                    let _ = report.send(Ok(()));
-                    runtime.block_on(serve(to, received));
-                }
-                Err(error) => _ = report.send(Err(error)),
+            let (outcome, runtime) = match enter(&netns) {
+                Ok(runtime) => (Ok(()), Some(runtime)),
+                Err(error) => (Err(error), None),
+            };
+            if report.send(outcome).is_ok()
+                && let Some(runtime) = runtime
+            {
+                runtime.block_on(serve(to, received));
             }
         };
         let handle = thread::Builder::new().name("ipv6-relay".to_owned()).spawn(work)?;
@@ -65,8 +66,9 @@ impl RelayThread {
 
 impl Drop for RelayThread {
     fn drop(&mut self) {
-        // Both fail only after a panic, which has ended the thread and is in the log.
+        // It fails only if the thread has ended already.
         let _ = self.commands.send(Command::Stop);
+        // The error is a panic of the thread, which is in the log.
         let _ = self.handle.take().map(JoinHandle::join);
     }
 }
@@ -79,7 +81,7 @@ fn enter(netns: &Netns) -> io::Result<Runtime> {
 async fn serve(to: Ipv4Addr, mut commands: UnboundedReceiver<Command>) {
     let mut ports = Ports::new(to);
     while let Some(Command::SetPorts(wanted, reply)) = commands.recv().await {
-        // Cannot fail: the caller waits for it.
+        // The caller blocks until it has the reply, so sending cannot fail.
         let _ = reply.send(ports.set(&wanted).await);
     }
 }
