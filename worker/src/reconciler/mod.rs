@@ -44,7 +44,7 @@ use weft_proto::spec::HealthCheck;
 use weft_proto::task_state::TaskState;
 use weft_proto::{TaskId, defaults};
 use weft_runtime::{Runtime, StopPolicy, TaskObservation};
-use weft_worker_network::dataplane::{Network, OwnTasks, ReconcileOutcome};
+use weft_worker_network::dataplane::{Network, OwnTasks, REPORT_TIME, ReconcileOutcome};
 
 /// Number of SIGTERM, the stop signal of a task whose spec is unknown.
 const SIGTERM: i32 = 15;
@@ -185,7 +185,9 @@ impl<N: Network> Reconciler<N> {
         let resolvers = self.config.resolv_conf.borrow().clone();
         self.resolv_conf_updates.apply(resolvers, desired, &seen, &*self.config.runtime).await;
 
-        self.report_errors(&round, &seen);
+        if self.report_errors(&round, &seen) {
+            tokio::time::sleep(REPORT_TIME).await;
+        }
         if !round.is_behind && !self.errors.may_pass() {
             self.report_applied(desired.revision);
         }
@@ -387,12 +389,13 @@ impl<N: Network> Reconciler<N> {
         }
     }
 
-    /// Tells the managers which errors last. A task that has not started fails with its own.
+    /// Tells the managers which errors last, and returns whether any of them is new. A task that has not
+    /// started fails with its own.
     fn report_errors(
         &mut self,
         round: &ReconcileOutcome,
         seen: &BTreeMap<TaskId, TaskObservation>,
-    ) {
+    ) -> bool {
         let mut errors = BTreeMap::new();
         for (task, netns) in &round.tasks {
             if let (Err(reason), Some(TaskObservation::Running { .. })) = (netns, seen.get(task)) {
@@ -405,9 +408,12 @@ impl<N: Network> Reconciler<N> {
         errors.extend(self.controller.problems().next().map(|reason| (Subject::Runtime, reason)));
         self.errors.update(errors, self.config.network_timeout, Instant::now());
         let lasting = self.errors.report();
-        if *self.config.errors.borrow() != lasting {
+        let before = self.config.errors.borrow().clone();
+        let has_news = lasting.iter().any(|error| !before.contains(error));
+        if before != lasting {
             self.config.errors.send_replace(lasting);
         }
+        has_news
     }
 
     fn report_applied(&self, revision: u64) {

@@ -16,7 +16,7 @@ use weft_proto::task_state::DesiredState;
 use weft_proto::time::SystemClock;
 use weft_runtime::fake::{Call, FakeRuntime};
 use weft_runtime::{ExitReason, LogLines, LogQuery, Port, RuntimeError, TaskLaunch};
-use weft_worker_network::dataplane::ReconcileOutcome;
+use weft_worker_network::dataplane::{REPORT_TIME, ReconcileOutcome};
 use weft_worker_network::dns::ResolvConf;
 
 #[derive(Clone, Debug, Default)]
@@ -357,6 +357,8 @@ async fn a_lasting_error_holds_back_the_applied_revision_only_if_the_node_is_beh
         world.want(1, []);
         world.until(|w| !w.errors.borrow().is_empty()).await;
         assert_eq!(*world.errors.borrow(), [NodeError::new(None, "no luck")]);
+        assert_eq!(*world.applied.borrow(), 0, "the managers must store the error first");
+        tokio::time::sleep(REPORT_TIME * 2).await;
         assert_eq!(*world.applied.borrow(), applied);
     }
 }

@@ -15,8 +15,13 @@ pub use reconcile::DataPlane;
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::path::PathBuf;
+use std::time::Duration;
 use weft_desired::Desired;
 use weft_proto::TaskId;
+
+/// Time for the managers to store what a node could not do, before they hear that it has applied the
+/// revision: many times what a write takes. A command would otherwise see the latter first, and succeed.
+pub const REPORT_TIME: Duration = Duration::from_millis(500);
 
 /// The result of one reconcile round.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -53,7 +53,7 @@ use weft_proto::error_chain::error_chain;
 use weft_proto::spec::Protocol;
 use weft_proto::{NodeId, TaskId};
 
-use crate::dataplane::{IngressPlane, MeshUnderlay};
+use crate::dataplane::{IngressPlane, MeshUnderlay, REPORT_TIME};
 use crate::drift::ManagedNetns;
 use crate::firewall::{FilteredPorts, PortsToFilter};
 use crate::kernel_settings::{Need, set_router_sysctls};
@@ -84,9 +84,6 @@ use topology::Topology;
 
 /// Interval at which a port that another program had first is checked.
 const CONTESTED_INTERVAL: Duration = Duration::from_secs(1);
-/// Time for the managers to store that a port is left, before they hear that the node has applied it:
-/// many times what a write takes. A command would otherwise see the latter first, and succeed.
-const REPORT_TIME: Duration = Duration::from_millis(500);
 
 /// Configuration of the ingress.
 #[derive(Clone, Debug)]
