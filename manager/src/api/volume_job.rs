@@ -40,6 +40,7 @@ pub(super) async fn start(
 }
 
 /// Gives the node of a volume a moment to report its first write, for scripts that fill and then copy it.
+/// A move needs that report, and a backup takes along only the other volumes whose data is reported.
 async fn wait_for_first_report(api: &ControlService, names: &[String]) -> Result<(), ApiError> {
     const INTERVAL: Duration = Duration::from_millis(250);
     for _ in 0..32 {

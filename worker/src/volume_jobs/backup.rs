@@ -47,8 +47,14 @@ const IN_OVERLAY: [&str; 8] = [
 /// A volume whose backup fails does not keep the others from theirs.
 pub(super) fn run(job: &Job) -> io::Result<()> {
     let order = job.order();
-    let (repositories, _) = open_all(job, order.target()?)?;
     let volumes = order.job.names().map(|name| job.locate(name)).collect::<io::Result<Vec<_>>>()?;
+    // Before a task is paused or stopped, or a dump is taken, for nothing.
+    if let Some(first) = volumes.first()
+        && volumes.iter().all(|volume| volume.is_empty)
+    {
+        return Err(empty_error(first));
+    }
+    let (repositories, _) = open_all(job, order.target()?)?;
     let (files, dumps): (Vec<_>, Vec<_>) =
         volumes.into_iter().zip(&repositories).partition(|(_, it)| it.order.dump.is_none());
     let mut outcome = Ok(());
@@ -78,15 +84,18 @@ pub(super) fn run(job: &Job) -> io::Result<()> {
     job.report(JobEvent::Done)
 }
 
-/// Keeps a backup of nothing from pushing a real one out. The managers start none, but they hear that a
-/// task has emptied its volume only seconds later.
+/// Keeps a backup of nothing from pushing a real one out. The managers hear only seconds later that a
+/// task has filled or emptied its volume.
 fn unless_empty(volume: &Located, stored: Stored) -> io::Result<Stored> {
     let has_only_root = stored.entries <= 1;
     if volume.is_empty || has_only_root {
-        let name = &volume.name;
-        return Err(io::Error::other(format!("volume {name} is empty, so it is not backed up")));
+        return Err(empty_error(volume));
     }
     Ok(stored)
+}
+
+fn empty_error(volume: &Located) -> io::Error {
+    io::Error::other(format!("volume {} is empty, so it is not backed up", volume.name))
 }
 
 /// Stores the files of volumes, and gives the room of their copies back, however that ends.

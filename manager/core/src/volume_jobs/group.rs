@@ -3,7 +3,9 @@
 use crate::membership::recovery_check;
 use crate::store::State;
 use crate::volume_jobs::error::{JobError, refuse};
-use crate::volumes::{CurrentCopy, current_copies, mounts_volume, moves_with};
+use crate::volumes::{
+    CurrentCopy, current_copies, mounts_volume, moves_with, nodes_that_may_have_written,
+};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use weft_proto::NodeId;
@@ -99,6 +101,22 @@ pub(super) fn readable(
         );
     }
     Ok(copy.node)
+}
+
+/// Returns the node that has the data of a volume, or may have got the first since its last report.
+pub(super) fn readable_or_in_use(state: &State, name: &str) -> Result<NodeId, JobError> {
+    let copy = only_copy(state, name)?;
+    if copy.is_some() {
+        return readable(state, name, copy);
+    }
+    match nodes_that_may_have_written(state, name).as_slice() {
+        [] => readable(state, name, None),
+        [node] => check_node(state, *node).map(|()| *node),
+        [..] => refuse!(
+            "several nodes use volume {name}, and none has reported data in it yet: \"weft volume \
+             inspect {name}\" shows its copies"
+        ),
+    }
 }
 
 /// Lists a task for every slot of a service that has to be on the node of one of the volumes.

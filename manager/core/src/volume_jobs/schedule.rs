@@ -3,7 +3,7 @@
 use crate::store::State;
 use crate::volume_jobs::backup_and_spare_expiry::needless_spares;
 use crate::volume_jobs::protection_status::STATE_INTERVAL;
-use crate::volume_jobs::start::{backup_with, standby};
+use crate::volume_jobs::start::{scheduled_backup, standby};
 use crate::volume_jobs::volume_labels::names_target;
 use crate::volume_jobs::{History, Planner, Settings, cluster_backup, discard, group, listing};
 use crate::volumes::{awaited, is_anonymous_of, set_lost, slot_in_name, ways_back};
@@ -108,7 +108,7 @@ fn due_backup(
             is_due && its.dump.is_none() && settings.dump.is_none()
         })
     };
-    Some((since, backup_with(planner, name, None, joins).ok()?))
+    Some((since, scheduled_backup(planner, name, joins).ok()?))
 }
 
 /// Returns when a volume's next backup is due.

@@ -199,7 +199,8 @@ pub(super) fn target_of<'a>(
     }
 }
 
-/// Plans a backup of a volume, and of those with the same target that its tasks use too.
+/// Plans a backup of a volume, and of those with the same target that its tasks use too. If it was
+/// empty but in use at the last report, its node decides whether there is anything to back up.
 ///
 /// # Errors
 /// It has no target, or no data that can be read now.
@@ -211,8 +212,18 @@ pub fn backup(
     backup_with(planner, name, target, |_| true)
 }
 
-/// As [`backup`], with only those of the other volumes that `join`.
-pub(super) fn backup_with(
+/// As [`backup`], with only those of the other volumes that `join`. It waits for a report of data,
+/// since the backup of a volume that stays empty would fail every time.
+pub(super) fn scheduled_backup(
+    planner: Planner<'_>,
+    name: &str,
+    join: impl Fn(&str) -> bool,
+) -> Result<VolumeJob, JobError> {
+    group::readable(planner.state, name, group::only_copy(planner.state, name)?)?;
+    backup_with(planner, name, None, join)
+}
+
+fn backup_with(
     planner: Planner<'_>,
     name: &str,
     target: Option<&str>,
@@ -221,7 +232,7 @@ pub(super) fn backup_with(
     let state = planner.state;
     let target = target_of(state, name, target)?;
     check_writable(target)?;
-    let from = group::readable(state, name, group::only_copy(state, name)?)?;
+    let from = group::readable_or_in_use(state, name)?;
     let mut names = group::on_node(state, name, from);
     names.retain(|other| {
         let own = Settings::of(state, other).ok().and_then(|settings| settings.target);

@@ -43,6 +43,15 @@ pub fn current_copies(state: &State, name: &str) -> Vec<CurrentCopy> {
     found
 }
 
+/// Lists the nodes whose copy of a volume was empty at their last report, while a task could write to
+/// it. Only they know whether it still is.
+pub(crate) fn nodes_that_may_have_written(state: &State, name: &str) -> Vec<NodeId> {
+    let (table, source) = (VolumeTable::new(state), DataSource::Volume(name.to_owned()));
+    let copies = table.copies(&source);
+    let in_use = copies.all.iter().filter(|copy| copy.in_use && !copies.is_outdated(copy));
+    in_use.map(|copy| copy.node.id).collect()
+}
+
 /// Returns the epoch for a copy that a user makes a replica's current one.
 ///
 /// It is at least the time, because a state from a backup does not know the epochs that nodes have got

@@ -28,6 +28,7 @@ mod task_placement;
 mod usage;
 mod ways_back;
 
+pub(crate) use crate::volumes::current_copies::nodes_that_may_have_written;
 pub use crate::volumes::current_copies::{CurrentCopy, chosen_epoch, current_copies};
 pub use crate::volumes::job_effects::{
     holding_job, mounts_volume, moves_with, moving_job, switching_job,

@@ -151,6 +151,17 @@ fn an_empty_volume_that_has_had_backups_is_a_problem() {
 }
 
 #[test]
+fn a_volume_that_may_have_been_written_since_its_report_is_backed_up_on_request() {
+    let mut world = backed_up(&[]);
+    world.delete_all_files();
+    assert!(world.start(|planner| backup(planner, "db", None)).is_err());
+    world.report_empty_but_in_use();
+    assert_eq!(due_backup(&mut world), None);
+    let id = world.start(|planner| backup(planner, "db", None)).unwrap();
+    assert_eq!(world.job(id).from, Some(node_id(1)));
+}
+
+#[test]
 fn an_empty_volume_without_backups_or_without_a_schedule_is_no_problem() {
     let mut new = backed_up(&[]);
     new.delete_all_files();

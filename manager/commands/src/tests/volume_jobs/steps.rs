@@ -87,6 +87,12 @@ impl World {
         assert!(self.current().is_empty());
     }
 
+    /// Has n1 report an empty volume, to which a task may have written since.
+    pub(super) fn report_empty_but_in_use(&mut self) {
+        self.delete_all_files();
+        self.edit_node(1, |node| copy_of(node).in_use = true);
+    }
+
     pub(super) fn power(&mut self, n: u128, state: NodeState) {
         self.edit_node(n, |node| node.status.state = state);
     }
