@@ -46,33 +46,48 @@ pub(crate) async fn verdicts_of_nodes(
 ) -> Vec<bool> {
     let (all, closed) = (targets(state, now), last_closed(state));
     let Some((_, own)) = all.iter().find(|(node, _)| *node == me) else { return Vec::new() };
+    let open: Vec<_> =
+        all.iter().filter(|(node, _)| *node != me && !closed.contains(node)).collect();
     let mut verdicts = Vec::new();
-    for (node, sockets) in &all {
-        if *node != me && !closed.contains(node) && verdicts.len() < MAX_ASKED {
-            verdicts.push(verdict_of(nodes, *node, sockets, own));
-        }
+    for (node, sockets) in open.iter().take(MAX_ASKED) {
+        // A connection to its own address would pass no firewall.
+        let others = open.iter().flat_map(|(_, theirs)| theirs).filter(|it| !sockets.contains(it));
+        verdicts.push(verdict_of(nodes, *node, sockets, own, others.copied().collect()));
     }
     join_all(verdicts).await.into_iter().flatten().collect()
 }
 
-/// Checks whether a node, which has these `sockets`, finds this manager's `own` ones closed.
+/// Checks whether a node, which has these `sockets`, finds this manager's `own` ones closed. If it
+/// reaches none of the `others` either, the fault is more likely on its side, and it has no verdict.
 async fn verdict_of(
     nodes: &ClusterTraces,
     node: NodeId,
     sockets: &[SocketAddr],
     own: &[SocketAddr],
+    others: Vec<SocketAddr>,
 ) -> Option<bool> {
-    let connect_to = own.iter().map(ToString::to_string).collect();
+    if others.is_empty() {
+        return None;
+    }
+    if reaches_any(nodes, node, own).await? {
+        return Some(false);
+    }
+    // Behind one NAT, nodes often cannot reach each other's public addresses in either direction.
+    (reaches_any(nodes, node, &others).await? && is_any_open(sockets).await).then_some(true)
+}
+
+/// Has a node connect to the sockets. Returns `None` if it does not say how that went.
+async fn reaches_any(nodes: &ClusterTraces, node: NodeId, sockets: &[SocketAddr]) -> Option<bool> {
+    let connect_to = sockets.iter().map(ToString::to_string).collect();
     let request = NodeStatsRequest { connect_to, ..NodeStatsRequest::default() };
     for _ in 0..ATTEMPTS {
         let end = Instant::now() + ATTEMPT;
         if nodes.stats(node, request.clone()).await?.connected? {
-            return Some(false);
+            return Some(true);
         }
         sleep_until(end).await;
     }
-    // Behind one NAT, nodes often cannot reach each other's public addresses in either direction.
-    is_any_open(sockets).await.then_some(true)
+    Some(false)
 }
 
 fn targets(state: &State, now: Timestamp) -> Vec<(NodeId, Vec<SocketAddr>)> {

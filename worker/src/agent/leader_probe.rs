@@ -1,4 +1,5 @@
 //! Connects to the public ports of the leader, which cannot see for itself that a firewall closes them.
+//! If that fails, the leader asks for those of other nodes, to rule out this node's own firewall.
 
 use futures::StreamExt;
 use futures::future::ready;

@@ -5,7 +5,7 @@ mod site;
 mod views;
 
 use anyhow::ensure;
-use site::{ADD, NAME, Site, block, refuses, weft};
+use site::{ADD, NAME, Site, block, block_outgoing, refuses, weft};
 use std::time::Instant;
 use weft_rig::Host;
 use weft_tests::{TIMEOUT, Visit};
@@ -178,13 +178,28 @@ fn a_leader_whose_ports_are_closed_leaves_the_name() -> anyhow::Result<()> {
 
 #[test]
 fn the_only_manager_leaves_the_name_if_its_ports_are_closed() -> anyhow::Result<()> {
-    let site = Site::start("dnsonly", 1, 1)?;
-    let (manager, worker) = (site.cluster.first_manager(), &site.cluster.workers[0]);
+    let site = Site::start("dnsonly", 1, 2)?;
+    let (manager, workers) = (site.cluster.first_manager(), &site.cluster.workers);
     weft(manager, ADD)?;
-    site.wait_for_records(&[manager, worker])?;
+    site.wait_for_records(&[manager, &workers[0], &workers[1]])?;
     block(manager, "80, 443")?;
-    site.wait_for_records(&[worker])?;
+    site.wait_for_records(&[&workers[0], &workers[1]])?;
     let listed = weft(manager, "dns ls")?;
     ensure!(listed.contains("firewall"), "{listed}");
+    site.down()
+}
+
+#[test]
+fn the_only_manager_stays_in_the_name_if_its_workers_cannot_connect_out() -> anyhow::Result<()> {
+    let site = Site::start("dnsout", 1, 2)?;
+    let manager = site.cluster.first_manager();
+    let (first, second) = (&site.cluster.workers[0], &site.cluster.workers[1]);
+    weft(manager, ADD)?;
+    site.wait_for_records(&[manager, first, second])?;
+    block_outgoing(first, &[manager, second], "80, 443")?;
+    block_outgoing(second, &[manager, first], "80, 443")?;
+    // The round of probes that finds this has judged the manager too.
+    block(second, "80, 443")?;
+    site.wait_for_records(&[manager, first])?;
     site.down()
 }

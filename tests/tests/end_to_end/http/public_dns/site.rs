@@ -46,6 +46,17 @@ pub(super) fn block(host: &Host, ports: &str) -> anyhow::Result<()> {
     Ok(host.sh_ok(&["nft", &rules]).map(drop)?)
 }
 
+/// Lets a firewall drop the TCP connections that a host opens to these ports of others.
+pub(super) fn block_outgoing(host: &Host, others: &[&Host], ports: &str) -> anyhow::Result<()> {
+    let addresses = Vec::from_iter(others.iter().map(|it| it.addr().to_string())).join(", ");
+    let rules = format!(
+        "add table inet blocked; \
+         add chain inet blocked out {{ type filter hook output priority -400; }}; \
+         add rule inet blocked out ip daddr {{ {addresses} }} tcp dport {{ {ports} }} drop"
+    );
+    Ok(host.sh_ok(&["nft", &rules]).map(drop)?)
+}
+
 impl Site {
     /// Starts it on nodes with public addresses. No name is added yet.
     pub(super) fn start(name: &str, managers: usize, workers: usize) -> anyhow::Result<Self> {
