@@ -197,7 +197,7 @@ pub(super) fn status(error: &Error) -> Option<u16> {
     None
 }
 
-/// Connects to the engine and negotiates the API version.
+/// Connects to the engine and negotiates the API version. See also [`read_configuration`].
 pub(super) async fn connect(socket: &Path) -> Result<Engine, EngineError> {
     match timeout(CONNECT_TIMEOUT, agree(socket)).await {
         Ok(connected) => connected,
@@ -222,23 +222,34 @@ async fn agree(socket: &Path) -> Result<Engine, EngineError> {
         .await
         .map_err(failed)?;
     let version = docker.version().await.map_err(failed)?;
-    let system = match docker.info().await {
-        Ok(system) => system,
-        Err(error @ (Error::JsonDataError { .. } | Error::DockerResponseServerError { .. })) => {
-            warn!(%error, "cannot read the configuration of the container engine");
-            SystemInfo::default()
-        }
-        Err(error) => return Err(failed(error)),
-    };
-    let info = EngineInfo::of(&version, &system);
+    let info = EngineInfo::of(&version);
     Ok(Engine {
         docker,
         kind: info.kind,
         socket: socket.to_owned(),
         limits: if info.kind == EngineKind::Podman { lower_limits(socket) } else { Vec::new() },
         log_options: log_limits::configured(info.kind, socket),
+        image_dir: None,
+        info: Arc::new(info),
+    })
+}
+
+/// Adds how an engine is configured. That can take long: Docker looks a name up for it, and waits for a
+/// resolver that is silent.
+pub(super) async fn read_configuration(engine: &Engine) -> Result<Engine, EngineError> {
+    let system = match engine.docker.info().await {
+        Ok(system) => system,
+        Err(error @ (Error::JsonDataError { .. } | Error::DockerResponseServerError { .. })) => {
+            warn!(%error, "cannot read the configuration of the container engine");
+            SystemInfo::default()
+        }
+        Err(error) => return Err(EngineError::of(error, &engine.socket)),
+    };
+    let info = engine.info.with_configuration(&system);
+    Ok(Engine {
         image_dir: containerd_root::containerd_root(&system).or_else(|| info.root.clone()),
         info: Arc::new(info),
+        ..engine.clone()
     })
 }
 
@@ -250,8 +261,15 @@ pub(super) enum EngineState {
     Unknown,
     /// Not usable, with the reason.
     Unusable(String),
-    /// Usable.
+    /// Usable. With [`Setup::Pending`], only for the containers that exist.
     Ready(Engine, Setup),
+}
+
+impl EngineState {
+    /// Checks whether a new container has to wait.
+    pub(super) fn is_pending(&self) -> bool {
+        matches!(self, EngineState::Unknown | EngineState::Ready(_, Setup::Pending))
+    }
 }
 
 /// Waits without a timeout until the engine responds.
@@ -270,8 +288,19 @@ pub(super) async fn wait_until_responsive(states: &watch::Sender<EngineState>) -
 
 /// Waits for the engine, for as long as a daemon may take to start.
 pub(super) async fn ready(states: &watch::Sender<EngineState>) -> Result<Engine, EngineError> {
+    once(states, |state| !matches!(state, EngineState::Unknown)).await
+}
+
+/// As [`ready`], and waits for its configuration too, which a new container depends on.
+pub(super) async fn configured(states: &watch::Sender<EngineState>) -> Result<Engine, EngineError> {
+    once(states, |state| !state.is_pending()).await
+}
+
+async fn once(
+    states: &watch::Sender<EngineState>,
+    known: fn(&EngineState) -> bool,
+) -> Result<Engine, EngineError> {
     let mut states = states.subscribe();
-    let known = |state: &EngineState| !matches!(state, EngineState::Unknown);
     let state = states.wait_for(known).await;
     match state.map(|state| state.clone()) {
         Ok(EngineState::Ready(engine, _)) => Ok(engine),

@@ -194,12 +194,14 @@ impl Shared {
     /// Waits for the engine, unless the task is stopped meanwhile.
     pub(super) async fn engine_for(&self, task: TaskId) -> Result<Engine, EngineError> {
         let state = self.state.borrow().clone();
-        if let EngineState::Ready(engine, _) = state {
+        if !state.is_pending()
+            && let EngineState::Ready(engine, _) = state
+        {
             return Ok(engine);
         }
         let cancel = CancellationToken::new();
         self.report_progress(task, &cancel, "waiting for the container engine".to_owned());
-        self.unless_stopped(task, &cancel, client::ready(&self.state)).await
+        self.unless_stopped(task, &cancel, client::configured(&self.state)).await
     }
 
     /// Reports what a task is waiting for. From then on, `cancel` can stop it.

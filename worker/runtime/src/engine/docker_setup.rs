@@ -38,6 +38,8 @@ pub(super) enum Setup {
     InSwarm,
     /// Weft's OCI runtime is not registered.
     WithoutRuntime,
+    /// It has yet to say how it is configured.
+    Pending,
 }
 
 /// What decides how an engine is set up.

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{UnixListener, UnixStream};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use weft_proto::TaskId;
 use weft_proto::spec::{ContainerOptions, Image};
@@ -22,6 +23,8 @@ use weft_proto::spec::{ContainerOptions, Image};
 type Calls = Arc<Mutex<Vec<String>>>;
 /// The responses to each call, in order. The last one repeats.
 type Responses = Arc<Mutex<BTreeMap<String, Vec<(u16, Value)>>>>;
+/// The call whose response is held back.
+type Held = Option<&'static str>;
 
 /// An engine with one image and no containers, unless configured otherwise.
 #[derive(Debug)]
@@ -29,6 +32,7 @@ pub(super) struct FakeEngine {
     dir: tempfile::TempDir,
     responses: Responses,
     calls: Calls,
+    held: watch::Sender<Held>,
     server: JoinSet<()>,
 }
 
@@ -50,6 +54,7 @@ impl FakeEngine {
             dir,
             responses: Arc::new(Mutex::new(responses.into())),
             calls: Calls::default(),
+            held: watch::Sender::new(None),
             server: JoinSet::new(),
         }
     }
@@ -69,16 +74,22 @@ impl FakeEngine {
         queue.insert(0, (status, response));
     }
 
+    /// Holds the responses to a call back, and releases those that were held so far.
+    pub(super) fn hold(&self, call: Held) {
+        self.held.send_replace(call);
+    }
+
     /// Starts listening.
     pub(super) fn start(&mut self) {
         let _ = std::fs::remove_file(self.socket());
         let listener = UnixListener::bind(self.socket()).unwrap();
         let (responses, calls) = (Arc::clone(&self.responses), Arc::clone(&self.calls));
+        let held = self.held.subscribe();
         self.server.spawn(async move {
             let mut connections = JoinSet::new();
             while let Ok((stream, _)) = listener.accept().await {
                 let (responses, calls) = (Arc::clone(&responses), Arc::clone(&calls));
-                connections.spawn(serve(stream, responses, calls));
+                connections.spawn(serve(stream, responses, calls, held.clone()));
             }
         });
     }
@@ -142,7 +153,12 @@ fn not_found() -> (u16, Value) {
 }
 
 /// Responds to one call and closes the connection. The event stream stays empty.
-async fn serve(mut stream: UnixStream, responses: Responses, calls: Calls) {
+async fn serve(
+    mut stream: UnixStream,
+    responses: Responses,
+    calls: Calls,
+    mut held: watch::Receiver<Held>,
+) {
     let mut request = Vec::new();
     while !request.windows(4).any(|end| end == b"\r\n\r\n") {
         let mut chunk = [0; 4096];
@@ -165,6 +181,9 @@ async fn serve(mut stream: UnixStream, responses: Responses, calls: Calls) {
         _ => queue.remove(0),
     });
     calls.lock().push(call.clone());
+    if held.wait_for(|held| *held != Some(call.as_str())).await.is_err() {
+        return;
+    }
     if call == "GET /events" {
         let head = "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked\r\n\r\n";
         let _ = stream.write_all(head.as_bytes()).await;

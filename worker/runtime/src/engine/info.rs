@@ -63,12 +63,21 @@ pub(super) fn has_cdi_device(container: &ImageLaunch) -> bool {
 }
 
 impl EngineInfo {
-    pub(super) fn of(version: &SystemVersion, info: &SystemInfo) -> Self {
+    /// Describes an engine whose configuration is not known.
+    pub(super) fn of(version: &SystemVersion) -> Self {
         let mut components = version.components.iter().flatten();
         let (kind, version) = match components.find(|part| part.name.starts_with("Podman")) {
             Some(podman) => (EngineKind::Podman, podman.version.clone()),
             None => (EngineKind::Docker, version.version.clone().unwrap_or_default()),
         };
+        Self::new(kind, version, &SystemInfo::default())
+    }
+
+    pub(super) fn with_configuration(&self, info: &SystemInfo) -> Self {
+        Self::new(self.kind, self.version.clone(), info)
+    }
+
+    fn new(kind: EngineKind, version: String, info: &SystemInfo) -> Self {
         let runtime = info.runtimes.as_ref().and_then(|known| known.get(RUNTIME)?.path.as_ref());
         Self {
             kind,
@@ -142,7 +151,7 @@ impl EngineInfo {
             kind,
             version: version.to_owned(),
             log_driver: log_driver.to_owned(),
-            ..Self::of(&SystemVersion::default(), &SystemInfo::default())
+            ..Self::of(&SystemVersion::default())
         }
     }
 }
@@ -187,7 +196,7 @@ mod tests {
     fn docker_from_the_snap_is_not_usable() {
         let at = |root: &str| {
             let info = SystemInfo { docker_root_dir: Some(root.into()), ..SystemInfo::default() };
-            EngineInfo::of(&SystemVersion::default(), &info).unusable()
+            EngineInfo::of(&SystemVersion::default()).with_configuration(&info).unusable()
         };
         assert!(at("/var/snap/docker/common/var-lib-docker").unwrap().contains("docker.io"));
         assert_eq!(at("/var/lib/docker"), None);

@@ -40,7 +40,7 @@ impl ImageSupport {
     /// it may be restarting.
     pub(super) fn of(state: &EngineState) -> Option<Self> {
         Some(match state {
-            EngineState::Unknown => return None,
+            EngineState::Unknown | EngineState::Ready(_, Setup::Pending) => return None,
             EngineState::Unusable(why) => Self::missing(why),
             EngineState::Ready(engine, setup) => Self {
                 usable: true,
@@ -50,7 +50,7 @@ impl ImageSupport {
                     Setup::WithoutLiveRestore | Setup::InSwarm => {
                         format!("{:?}, which stops them when it restarts", engine.kind)
                     }
-                    Setup::Complete | Setup::WithoutRuntime => {
+                    Setup::Complete | Setup::WithoutRuntime | Setup::Pending => {
                         format!("{:?}", engine.kind)
                     }
                 },
@@ -73,6 +73,11 @@ pub(super) fn diagnose(state: &EngineState) -> Finding {
                  with Docker or Podman";
             Finding::warning(ABOUT, text, remedy)
         }
+        EngineState::Ready(_, Setup::Pending) => Finding::warning(
+            ABOUT,
+            "the container engine is slow to report its configuration: new containers wait for it",
+            "if \"docker info\" is slow too, check that the DNS servers of this machine respond",
+        ),
         EngineState::Ready(_, Setup::WithoutLiveRestore) => Finding::warning(
             ABOUT,
             "Docker stops all containers when it restarts, because live-restore is off",

@@ -4,7 +4,9 @@
 //! unresponsive, all tasks keep their last known state. After two minutes the node no longer counts
 //! as having an engine: tasks that are waiting for it fail, and running tasks keep running.
 
-use crate::engine::client::{Engine, EngineError, EngineKind, EngineState, connect, status};
+use crate::engine::client::{
+    Engine, EngineError, EngineKind, EngineState, connect, read_configuration, status,
+};
 use crate::engine::container::{NOT_FOUND, inspect, is_response, kill, observe, remove_container};
 use crate::engine::container_config::{NODE_LABEL, TASK_LABEL};
 use crate::engine::container_files::RunningRecord;
@@ -37,6 +39,9 @@ pub(super) const RETRY: Duration = Duration::from_millis(500);
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(10);
 /// Time after which an unresponsive engine counts as gone. Much longer than a restart.
 const GONE_AFTER: Duration = Duration::from_secs(120);
+/// Time after which containers are watched without waiting for the setup of their engine, which usually
+/// takes a fraction of it.
+const SLOW_SETUP: Duration = Duration::from_secs(1);
 /// Interval between pings, needed because a hung engine does not close its connections.
 const PING_INTERVAL: Duration = Duration::from_secs(30);
 /// Events that change the state of a task; the last two are Podman's: for the end of a container's
@@ -54,9 +59,7 @@ pub(super) async fn follow(shared: Arc<Shared>) {
     loop {
         let pause = match find(&shared, last_seen).await {
             Ok((engine, setup)) => {
-                let error = follow_engine(&shared, &engine, setup).await;
-                warn!(%error, "the container engine is not responding: its tasks keep their last known state");
-                shared.set_state(EngineState::Unknown);
+                follow_while_responsive(&shared, &engine, setup).await;
                 last_seen = Instant::now();
                 RETRY
             }
@@ -91,7 +94,29 @@ async fn find(shared: &Shared, last_seen: Instant) -> Result<(Engine, Setup), En
     let waits = last_seen.elapsed() < GONE_AFTER || shared.tasks.any_running();
     let tasks_at = shared.record.socket().filter(|_| waits);
     let socket = shared.config.choice.socket(tasks_at);
-    let mut engine = connect(&socket.ok_or(EngineError::Missing)?).await?;
+    let engine = connect(&socket.ok_or(EngineError::Missing)?).await?;
+    let had_engine = shared.record.exists();
+    let mut setting_up = Box::pin(set_up(shared, &engine));
+    let meanwhile = Box::pin(async {
+        tokio::time::sleep(SLOW_SETUP).await;
+        follow_while_responsive(shared, &engine, Setup::Pending).await;
+    });
+    // The setup is never interrupted, since it may be changing the engine's configuration.
+    let found = tokio::select! {
+        biased;
+        found = &mut setting_up => found,
+        () = meanwhile, if had_engine => setting_up.await,
+    };
+    let was_watched = matches!(*shared.state.borrow(), EngineState::Ready(..));
+    if was_watched && found.is_err() {
+        shared.set_state(EngineState::Unknown);
+    }
+    found
+}
+
+/// Reads the configuration of an engine, and adds what tasks need.
+async fn set_up(shared: &Shared, engine: &Engine) -> Result<(Engine, Setup), EngineError> {
+    let mut engine = read_configuration(engine).await?;
     shared.data_dirs.note(&engine);
     if let Some(why) = engine.info.unusable() {
         return Err(EngineError::NotReady(why.to_owned()));
@@ -99,9 +124,15 @@ async fn find(shared: &Shared, last_seen: Instant) -> Result<(Engine, Setup), En
     let setup = docker_setup::ensure(&engine, &shared.config.program, &shared.record).await?;
     if engine.kind == EngineKind::Docker && engine.info.runtime.is_none() {
         // The setup has just added it.
-        engine = connect(&engine.socket).await?;
+        engine = read_configuration(&engine).await?;
     }
     Ok((engine, setup))
+}
+
+async fn follow_while_responsive(shared: &Shared, engine: &Engine, setup: Setup) {
+    let error = follow_engine(shared, engine, setup).await;
+    warn!(%error, "the container engine is not responding: its tasks keep their last known state");
+    shared.set_state(EngineState::Unknown);
 }
 
 /// Watches an engine until it stops responding.

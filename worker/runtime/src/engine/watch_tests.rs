@@ -4,6 +4,7 @@ use crate::engine::fake_engine::{FakeEngine, launch};
 use crate::engine::{EngineRuntime, client};
 use crate::fixture::task_id;
 use crate::{Hold, Runtime, RuntimeError, StopPolicy};
+use futures::FutureExt;
 use serde_json::{Value, json};
 
 /// Writes a task's files as an earlier daemon left them. With a PID, the task was running.
@@ -48,6 +49,29 @@ async fn a_node_whose_engine_is_gone_takes_no_tasks_and_keeps_those_that_run() {
     }
     let seen = runtime.observe().remove(&alive);
     assert!(matches!(seen, Some(TaskObservation::Running { .. })), "{seen:?}");
+}
+
+#[tokio::test]
+async fn only_new_containers_wait_for_an_engine_that_is_slow_to_report_its_configuration() {
+    let mut engine = FakeEngine::new();
+    let (old, new) = (task_id(1), task_id(2));
+    left_by_earlier_daemon(&engine, old, None);
+    std::fs::write(engine.record(), "{}").unwrap();
+    let state = json!({ "Status": "running", "Pid": 7, "StartedAt": "2026-12-21T22:00:00Z" });
+    let found = json!({ "Id": "c1", "Config": { "Labels": { TASK_LABEL: old } }, "State": state });
+    engine.respond("GET /containers/web.1.id/json", 200, found);
+    engine.respond("POST /containers/create", 201, json!({ "Id": "c2", "Warnings": [] }));
+    engine.hold(Some("GET /info"));
+    engine.start();
+    let runtime = engine.runtime();
+    client::ready(&runtime.shared.state).await.unwrap();
+    assert!(matches!(runtime.observe()[&old], TaskObservation::Running { pid: 7, .. }));
+
+    let mut prepared = runtime.prepare(launch(new));
+    assert!((&mut prepared).now_or_never().is_none());
+    assert_eq!(runtime.progress(new).as_deref(), Some("waiting for the container engine"));
+    engine.hold(None);
+    prepared.await.unwrap();
 }
 
 #[tokio::test]
