@@ -5,7 +5,7 @@ use crate::volume_jobs::error::refuse;
 use crate::volume_jobs::group::{Names, hostname};
 use crate::volume_jobs::start::{check_plain, check_writable, has_standby};
 use crate::volume_jobs::{History, JobError, Planner, backup_selection, group, relocate};
-use crate::volumes::{awaited, spare_copies, way_to_spare};
+use crate::volumes::{awaited, silent_home, spare_copies, way_to_spare};
 use weft_proto::NodeId;
 use weft_proto::object::{
     BackupRepository, JobKind, JobPhase, JobVolume, SpareCopy, SpareRole, VolumeJob,
@@ -304,11 +304,13 @@ fn replacing(
     }
     let mut running = group::live_tasks(state, names.iter().map(String::as_str));
     let home = from.or_else(|| running.find_map(|task| task.node));
-    if let Some(down) = from.filter(|node| group::is_down(state, *node) && !wanted.force) {
+    if let Some(down) = names.iter().find_map(|name| silent_home(state, name))
+        && !wanted.force
+    {
         refuse!(
             "node {} has the current data and is down, but its tasks may still be writing: once \
              the machine is switched off, repeat this with --force",
-            hostname(state, down)
+            down.description.hostname
         );
     }
     let home =

@@ -42,6 +42,7 @@ pub use crate::volumes::node_and_service_removal::{
 pub use crate::volumes::placement_recheck::{may_start, misplaced};
 pub use crate::volumes::scheduling_table::{VolumeTable, derived_id};
 pub use crate::volumes::task_placement::{Cause, Home, Wait};
+pub(crate) use crate::volumes::ways_back::silent_home;
 pub use copies::SUPERSEDED;
 pub use image_declared::{is_anonymous_of, record_declared, slot_in_name};
 pub use overlap::{OverlapObstacle, overlap_obstacle};

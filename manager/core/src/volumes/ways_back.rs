@@ -1,8 +1,8 @@
 //! Tells users how to get back data that is out of reach, by commands that work in the present state.
 
 use crate::store::State;
-use crate::volumes::current_copies;
 use crate::volumes::lost_copies::spares;
+use crate::volumes::{current_copies, nodes_that_may_have_written};
 use std::cmp::Reverse;
 use weft_proto::NodeId;
 use weft_proto::object::{BackupLocation, BackupRecord, Node, NodeState, SpareCopy, SpareRole};
@@ -13,9 +13,13 @@ fn is_down(node: &Node) -> bool {
 }
 
 /// Returns the node with a volume's current data, if that is down. Only `--force` replaces such data.
-fn silent_home<'a>(state: &'a State, name: &str) -> Option<&'a Node> {
-    let copies = current_copies(state, name).into_iter();
-    copies.filter_map(|copy| state.node(copy.node)).map(|node| &**node).find(|node| is_down(node))
+pub(crate) fn silent_home<'a>(state: &'a State, name: &str) -> Option<&'a Node> {
+    let mut homes = Vec::from_iter(current_copies(state, name).into_iter().map(|copy| copy.node));
+    // A node that is cut off cannot report the first write to a volume.
+    if homes.is_empty() {
+        homes = nodes_that_may_have_written(state, name);
+    }
+    homes.into_iter().filter_map(|id| state.node(id)).map(|node| &**node).find(|node| is_down(node))
 }
 
 /// Lists the spare copies that could take the place of a volume's data: not those that went down with it.

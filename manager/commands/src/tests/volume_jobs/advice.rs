@@ -109,6 +109,18 @@ fn a_restore_after_the_death_of_a_node_asks_before_it_passes_any_newer_copy_over
     }
 }
 
+#[test]
+fn a_restore_asks_before_it_passes_over_a_node_that_may_have_written_since_its_report() {
+    let mut world = with_backup();
+    world.report_empty_but_in_use();
+    world.power(1, NodeState::Down);
+    let names = ["db".to_owned()];
+    let wanted = Replacement { names: &names, ..Replacement::default() };
+    let error = world.start(|it| restore(it, wanted, None)).unwrap_err().to_string();
+    assert!(error.contains("--force"), "{error}");
+    world.start(|it| restore(it, Replacement { force: true, ..wanted }, None)).unwrap();
+}
+
 fn ask_to_restore(
     world: &World,
     options: wire::StartVolumeJobRequest,
