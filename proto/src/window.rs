@@ -11,6 +11,7 @@ use crate::spec::{
 };
 use crate::{Name, wire};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
+use tonic::{Code, Status};
 
 /// The features of 0.6.0, in the order in which it stores them. Its leader would take a node that reports
 /// none for 0.1.0, and refuse it or end its tasks.
@@ -200,6 +201,18 @@ pub fn check_deployed(
         }
     }
     Ok(())
+}
+
+/// Reads the answer to `CheckChange`, a call that a manager of 0.6.0 lacks. That one refuses nothing in
+/// advance, and still judges the change itself, though not its [version](crate::seen).
+///
+/// # Errors
+/// The manager would refuse the change.
+pub fn verdict<T>(answer: Result<T, Status>) -> Result<(), Status> {
+    match answer {
+        Err(status) if status.code() != Code::Unimplemented => Err(status),
+        Ok(_) | Err(_) => Ok(()),
+    }
 }
 
 /// Checks whether an object uses a field.

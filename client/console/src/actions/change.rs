@@ -12,10 +12,9 @@ use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use tonic::Code;
 use weft_client::service_change::ATTEMPTS;
 use weft_client::{Client, RequestError};
-use weft_proto::wire;
+use weft_proto::{window, wire};
 use weft_proto::wire::check_change_request::Change as Request;
 
 /// Something that a dialog offers.
@@ -138,9 +137,6 @@ impl Change {
 
 /// Asks the manager whether it would accept a request.
 async fn ask(client: &Client, request: Request) -> Result<(), RequestError> {
-    match client.control().check_change(wire::CheckChangeRequest { change: Some(request) }).await {
-        // During an upgrade, a manager may have no check. It still judges the change itself.
-        Err(status) if status.code() != Code::Unimplemented => Err(status.into()),
-        Ok(_) | Err(_) => Ok(()),
-    }
+    let request = wire::CheckChangeRequest { change: Some(request) };
+    Ok(window::verdict(client.control().check_change(request).await)?)
 }
