@@ -86,6 +86,7 @@ pub struct RequestError {
     message: String,
     broken: bool,
     used_by: Option<UsedBy>,
+    not_as_seen: bool,
 }
 
 impl RequestError {
@@ -135,6 +136,11 @@ impl RequestError {
         self.code == Code::Aborted
     }
 
+    /// Reports whether the object no longer has the version that was [seen](weft_proto::seen).
+    pub fn is_not_as_seen(&self) -> bool {
+        self.not_as_seen
+    }
+
     /// Reports whether the caller lacks permission.
     pub fn is_denied(&self) -> bool {
         self.code == Code::PermissionDenied
@@ -160,7 +166,13 @@ impl From<Status> for RequestError {
     fn from(status: Status) -> Self {
         let code = status.code();
         if let Some(why) = weft_pki::explain(&status) {
-            return RequestError { code, message: why, broken: true, used_by: None };
+            return RequestError {
+                code,
+                message: why,
+                broken: true,
+                used_by: None,
+                not_as_seen: false,
+            };
         }
         let broken = BROKEN.iter().any(|text| status.message().starts_with(text));
         let message = match (code, status.message()) {
@@ -176,7 +188,8 @@ impl From<Status> for RequestError {
             ),
             (_, message) => message.to_owned(),
         };
-        RequestError { code, message, broken, used_by: UsedBy::of(&status) }
+        let not_as_seen = weft_proto::seen::is_refusal(&status);
+        RequestError { code, message, broken, used_by: UsedBy::of(&status), not_as_seen }
     }
 }
 

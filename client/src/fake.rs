@@ -22,9 +22,11 @@ use std::{fmt, io};
 use tokio::net::UnixListener;
 use tokio_stream::wrappers::UnixListenerStream;
 use tonic::Status;
+use tonic::metadata::MetadataMap;
 use tonic::service::Routes;
 use tonic::transport::{Channel, Endpoint, Server};
 use weft_proto::time::Clock;
+use weft_proto::{seen, wire};
 
 /// The time of [`FixedClock`]: 2023-11-14T22:13:20Z.
 pub const NOW_MS: i64 = 1_700_000_000_000;
@@ -54,6 +56,8 @@ struct State {
     handlers: BTreeMap<&'static str, VecDeque<Handler>>,
     /// Encoded requests, by method.
     requests: BTreeMap<String, Vec<Bytes>>,
+    /// The versions that were sent with changes.
+    seen: Vec<wire::SeenVersion>,
 }
 
 /// Turns an encoded request into a reply.
@@ -108,6 +112,11 @@ impl FakeCluster {
         requests.into_iter().map(|request| T::decode(request).unwrap()).collect()
     }
 
+    /// Returns the versions that were sent with changes, oldest first.
+    pub fn seen(&self) -> Vec<wire::SeenVersion> {
+        self.state().seen.clone()
+    }
+
     /// Returns how often a method was called.
     pub fn calls(&self, method: &str) -> usize {
         self.state().requests.get(method).map_or(0, Vec::len)
@@ -138,6 +147,9 @@ impl FakeCluster {
 
     async fn respond(self, request: Request) -> Response {
         let method = request.uri().path().rsplit('/').next().unwrap_or_default().to_owned();
+        let mut head = tonic::Request::new(());
+        *head.metadata_mut() = MetadataMap::from_headers(request.headers().clone());
+        self.state().seen.extend(seen::read(&head).unwrap());
         // The requests of this stream end only after its responses.
         let body = if method == "Access" {
             Bytes::new()

@@ -55,6 +55,7 @@ pub(crate) fn status(error: impl Into<ApiError>) -> Status {
         ErrorKind::Aborted => Code::Aborted,
         ErrorKind::Unavailable => Code::Unavailable,
         ErrorKind::Internal => Code::Internal,
+        ErrorKind::NotAsSeen => return weft_proto::seen::refusal(error.message()),
         ErrorKind::InUse(by) => return by.status(error.message()),
     };
     Status::new(code, error.message())

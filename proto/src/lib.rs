@@ -48,6 +48,7 @@ pub mod resumable;
 pub mod resume;
 mod role;
 mod secret_text;
+pub mod seen;
 mod shared;
 pub mod spec;
 pub mod stats;

@@ -14,7 +14,7 @@ pub(crate) const ATTEMPTS: usize = 20;
 /// as it equals the object's.
 pub(crate) fn of_spec(meta: Option<wire::Meta>, spec_version: u64) -> wire::Meta {
     let meta = meta.unwrap_or_default();
-    wire::Meta { version: if spec_version == 0 { meta.version } else { spec_version }, ..meta }
+    wire::Meta { version: weft_proto::seen::spec_version(Some(meta), spec_version), ..meta }
 }
 
 /// Parses the `version` parameter of an update, which is required.

@@ -17,6 +17,8 @@ pub enum ErrorKind {
     FailedPrecondition,
     /// A failed precondition of a removal.
     InUse(UsedBy),
+    /// A failed precondition: the object no longer has the version that the caller has seen.
+    NotAsSeen,
     Aborted,
     Unavailable,
     Internal,

@@ -27,6 +27,7 @@ pub mod recovery;
 pub mod redact;
 pub mod release;
 pub mod secret_or_config;
+pub mod seen;
 pub mod service;
 mod size_limit;
 pub mod task;

@@ -22,6 +22,7 @@ use std::sync::Arc;
 use tonic::{Request, Status};
 use weft_commands::error::ApiError;
 use weft_commands::lookup;
+use weft_commands::seen::Seen;
 use weft_core::caller::Scope;
 use weft_core::entropy::Entropy;
 use weft_core::store::{State, View};
@@ -30,6 +31,11 @@ use weft_proto::time::{Clock, Timestamp};
 use weft_proto::{CommandId, NodeId, ServiceId, wire};
 
 pub(super) type RpcResult<T> = Result<T, RpcError>;
+
+tokio::task_local! {
+    /// What the caller of the current request has seen. It binds each transaction of the handler.
+    pub(super) static SEEN: Option<Seen>;
+}
 
 /// Returns the caller that the authorization has added to a request, and the message.
 pub(super) fn with_scope<T>(mut request: Request<T>) -> Result<(Scope, T), Status> {
@@ -95,6 +101,12 @@ impl ControlService {
         }
     }
 
+    /// Adds what it takes to compare the version that a caller has seen.
+    pub(super) fn seen(&self, scope: &Scope, version: wire::SeenVersion) -> Seen {
+        let timeline = self.judge.as_ref().map(|judge| judge.timeline());
+        Seen { version, scope: scope.clone(), timeline, now: self.now() }
+    }
+
     pub(super) fn judge(&self) -> Result<&Arc<Judge>, Status> {
         self.judge.as_ref().ok_or_else(|| Status::unimplemented("this manager lists no problems"))
     }
@@ -123,7 +135,7 @@ impl ControlService {
         consistency: Consistency,
         decide: impl FnMut(&State) -> Result<Decision<T>, ApiError> + Send,
     ) -> Result<Idempotent<T>, ApiError> {
-        transact_idempotent(&*self.proposer, id, consistency, with_upgrade_check(decide)).await
+        transact_idempotent(&*self.proposer, id, consistency, with_checks(decide)).await
     }
 
     /// The same, decided on a linearizable view.
@@ -140,7 +152,7 @@ impl ControlService {
         &self,
         decide: impl FnMut(&State) -> Result<Decision<T>, ApiError> + Send,
     ) -> Result<Committed<T>, ApiError> {
-        transact(&*self.proposer, with_upgrade_check(decide)).await
+        transact(&*self.proposer, with_checks(decide)).await
     }
 
     /// Chooses the read consistency for a change of a service. A full name or ID refers to the same
@@ -182,12 +194,17 @@ impl ControlService {
     }
 }
 
-/// Makes a decision fail if it stores something that must wait until all nodes are upgraded.
-fn with_upgrade_check<T>(
+/// Makes a decision fail if its object is no longer as the caller has seen it, or if it stores something
+/// that must wait until all nodes are upgraded.
+fn with_checks<T>(
     mut decide: impl FnMut(&State) -> Result<Decision<T>, ApiError> + Send,
 ) -> impl FnMut(&State) -> Result<Decision<T>, ApiError> + Send {
+    let seen = SEEN.try_with(Clone::clone).ok().flatten();
     move |state: &State| {
-        let decision = decide(state)?;
+        let decision = match &seen {
+            Some(seen) => seen.check(state, decide(state))?,
+            None => decide(state)?,
+        };
         weft_core::upgrade::check_changes(state, &decision.changes)?;
         Ok(decision)
     }

@@ -1,7 +1,7 @@
 //! Implements `weft.v1.Control` by routing each RPC to its handler.
 
 use crate::agents::access::Frames;
-use crate::api::control_service::{ControlService, RpcResult, with_scope};
+use crate::api::control_service::{ControlService, RpcResult, SEEN, with_scope};
 use crate::api::task::access;
 use crate::api::{
     audit, autolock, backup_target, ca_rotation, certificates, check_change, cluster, dry_run,
@@ -22,7 +22,7 @@ use weft_proto::wire::*;
 /// Each row is an RPC and its handler, which gets the service, the caller, the argument in
 /// parentheses if there is one, and the message. Those in brackets need the caller's credentials, or
 /// have no caller yet, and get the whole request. Those in braces are open to viewers, and their
-/// responses pass [`viewers::shown`].
+/// responses pass [`viewers::shown`]. The others are bound to the version that the caller has seen.
 macro_rules! handlers {
     ([$($raw:ident($in:ty) -> $out:ty = $raw_handler:path;)*]
      {$($read:ident($query:ty) -> $answer:ty = $reader:path;)*}
@@ -78,8 +78,11 @@ macro_rules! handlers {
             })*
 
             $(async fn $rpc(&self, request: Request<$request>) -> Result<Response<$response>, Status> {
+                let version = weft_proto::seen::read(&request)?;
                 let (scope, message) = with_scope(request)?;
-                Ok(Response::new($($handler)::+(self, &scope, $($argument,)? message).await?))
+                let seen = version.map(|version| self.seen(&scope, version));
+                let handled = $($handler)::+(self, &scope, $($argument,)? message);
+                Ok(Response::new(SEEN.scope(seen, handled).await?))
             })*
         }
     };

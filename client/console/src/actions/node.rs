@@ -1,6 +1,6 @@
 //! Activates and drains nodes.
 
-use crate::actions::change::{Action, Change, Plan, spec_version};
+use crate::actions::change::{Action, Change, Plan};
 use crate::actions::drain::find_node;
 use crate::actions::send::Basis;
 use crate::error::Result;
@@ -15,8 +15,9 @@ use serde_json::json;
 use weft_client::Client;
 use weft_client::drain::volumes_to_move;
 use weft_proto::object::Node;
-use weft_proto::wire;
 use weft_proto::wire::check_change_request::Change as Request;
+use weft_proto::wire::seen_version::Object;
+use weft_proto::{seen, wire};
 
 pub(super) fn routes() -> Router<Console> {
     Router::new().route("/api/nodes/{id}/availability", post(set_availability))
@@ -63,9 +64,10 @@ impl Action for SetAvailability {
             version: node.meta.unwrap_or_default().version,
             ..Default::default()
         };
+        let version = seen::spec_version(node.meta, node.spec_version);
         Ok(Plan {
             subject: format!("node {}", node.description.unwrap_or_default().hostname),
-            version: spec_version(node.meta, node.spec_version),
+            seen: Some(seen::at(Object::Node(self.id.clone()), version)),
             shown: json!({ "volumes": volumes }),
             request: Ok(Request::UpdateNode(request)),
             basis,

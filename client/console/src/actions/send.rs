@@ -3,7 +3,7 @@
 use crate::actions::caller::Caller;
 use crate::actions::outcome::Outcome;
 use tonic::Status;
-use weft_client::{Client, Control, RequestError, service_change};
+use weft_client::{Client, RequestError, service_change};
 use weft_proto::object::{Node, Service};
 use weft_proto::spec::Image;
 use weft_proto::wire;
@@ -32,13 +32,17 @@ pub(super) struct Sent {
 pub(super) async fn send(
     caller: &Caller,
     request: Request,
+    seen: Option<&wire::SeenVersion>,
     basis: Basis,
 ) -> Result<Sent, RequestError> {
     let client = &caller.client;
     macro_rules! call {
         ($method:ident, $request:ident) => {{
             $request.request_id = caller.request_id();
-            let sent = client.send(&$request, Control::$method);
+            let sent = client.retry(|mut control| {
+                let request = weft_proto::seen::request($request.clone(), seen);
+                async move { control.$method(request).await }
+            });
             sent.await?
         }};
     }

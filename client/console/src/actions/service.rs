@@ -1,6 +1,6 @@
 //! Changes, stops, starts and removes services.
 
-use crate::actions::change::{Action, Change, Plan, spec_version};
+use crate::actions::change::{Action, Change, Plan};
 use crate::actions::send::Basis;
 use crate::error::{ApiError, Result};
 use crate::json::Json;
@@ -13,8 +13,9 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use weft_client::{Client, env, service_change};
 use weft_proto::spec::ImageRef;
-use weft_proto::wire;
 use weft_proto::wire::check_change_request::Change as Request;
+use weft_proto::wire::seen_version::Object;
+use weft_proto::{seen, wire};
 
 pub(super) fn routes() -> Router<Console> {
     let without_input = |command: Command| {
@@ -103,9 +104,10 @@ impl Action for OnService {
             .find_map(|listing| listing.service)
             .ok_or_else(|| ApiError::not_found("service", &self.target))?;
         let spec = old.spec.clone().unwrap_or_default();
+        let version = seen::spec_version(old.meta, old.spec_version);
         Ok(Plan {
             subject: format!("service {}", spec.name),
-            version: spec_version(old.meta, old.spec_version),
+            seen: Some(seen::at(Object::Service(old.id.clone()), version)),
             shown: shown(spec),
             request: self.command.request(&old),
             basis: Basis::Service(Box::new(old)),

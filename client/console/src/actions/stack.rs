@@ -8,8 +8,9 @@ use axum::extract::Path;
 use axum::response::Response;
 use axum::routing::post;
 use weft_client::{Client, release};
-use weft_proto::wire;
 use weft_proto::wire::check_change_request::Change as Request;
+use weft_proto::wire::seen_version::Object;
+use weft_proto::{seen, wire};
 
 pub(super) fn routes() -> Router<Console> {
     Router::new().route("/api/stacks/{name}/releases/{number}/rollback", post(roll_back))
@@ -25,10 +26,11 @@ impl Action for Rollback {
     async fn plan(&self, client: &Client) -> Result<Plan> {
         let Rollback { stack, to } = self;
         // A manual change of one of its services is a release too.
-        let version = release::newest(client, stack).await?.unwrap_or_default().number.to_string();
+        let newest = release::newest(client, stack).await?.unwrap_or_default().number;
+        let seen = seen::at(Object::Stack(stack.clone()), newest);
         let request =
             wire::RollbackStackRequest { stack: stack.clone(), to: *to, ..Default::default() };
-        Ok(Plan::new(format!("stack {stack}"), version, Ok(Request::RollbackStack(request))))
+        Ok(Plan::new(format!("stack {stack}"), Some(seen), Ok(Request::RollbackStack(request))))
     }
 }
 

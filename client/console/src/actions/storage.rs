@@ -14,8 +14,9 @@ use weft_client::convergence::secret_or_config::listing;
 use weft_client::in_use::Versions;
 use weft_proto::convert::MAX_SECRET_OR_CONFIG_BYTES;
 use weft_proto::spec::SecretOrConfigKind::{self, Config, Secret};
-use weft_proto::wire;
 use weft_proto::wire::check_change_request::Change as Request;
+use weft_proto::wire::seen_version::Object;
+use weft_proto::{seen, wire};
 
 pub(super) fn routes() -> Router<Console> {
     Router::new()
@@ -64,7 +65,9 @@ impl Action for OnFile {
             "max_bytes": MAX_SECRET_OR_CONFIG_BYTES,
         });
         let subject = format!("{} {name}", self.kind);
-        Ok(Plan { shown, ..Plan::new(subject, newest.to_string(), self.request(newest)) })
+        let object = if self.kind == Secret { Object::Secret } else { Object::Config };
+        let seen = seen::at(object(self.target.clone()), newest);
+        Ok(Plan { shown, ..Plan::new(subject, Some(seen), self.request(newest)) })
     }
 }
 
@@ -99,7 +102,7 @@ impl Action for RemoveImage {
     async fn plan(&self, _: &Client) -> Result<Plan> {
         let request = wire::RemoveImageRequest { target: self.0.clone(), ..Default::default() };
         // The ID names its content, so there are no versions.
-        Ok(Plan::new(format!("image {}", self.0), String::new(), Ok(Request::RemoveImage(request))))
+        Ok(Plan::new(format!("image {}", self.0), None, Ok(Request::RemoveImage(request))))
     }
 }
 

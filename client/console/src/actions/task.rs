@@ -24,7 +24,7 @@ impl Action for Shell {
         let kind = Some((&shell::operation(None)).into());
         let request = Request::Access(wire::AccessStart { target: self.0.clone(), kind });
         // A task is replaced, and never changed.
-        Ok(Plan::new(format!("task {}", self.0), String::new(), Ok(request)))
+        Ok(Plan::new(format!("task {}", self.0), None, Ok(request)))
     }
 }
 

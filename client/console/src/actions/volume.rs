@@ -11,8 +11,9 @@ use axum::routing::post;
 use serde::Deserialize;
 use serde_json::json;
 use weft_client::{Client, volume_job};
-use weft_proto::wire;
 use weft_proto::wire::check_change_request::Change as Request;
+use weft_proto::wire::seen_version::Object;
+use weft_proto::{seen, wire};
 
 pub(super) fn routes() -> Router<Console> {
     Router::new()
@@ -31,19 +32,12 @@ impl Action for OnVolume {
     async fn plan(&self, client: &Client) -> Result<Plan> {
         let request = wire::ListVolumesRequest { all: true, ..Default::default() };
         let listed = client.control().list_volumes(request).await?.into_inner().volumes;
-        // One that is not listed may still have backups, and the manager knows.
-        let found = listed.into_iter().find(|it| it.source == self.target || id(it) == self.target);
-        let found = found.unwrap_or_default();
-        // Which volume has the name, and whom a restore stops.
-        let version = format!("{} {}", id(&found), found.services.join(" "));
+        let (found, version) = seen::volume(listed, &self.target);
+        let seen = seen::at(Object::Volume(self.target.clone()), version);
         let name = if found.source.is_empty() { &self.target } else { &found.source };
-        let plan = Plan::new(format!("volume {name}"), version, Ok(self.request.clone()));
+        let plan = Plan::new(format!("volume {name}"), Some(seen), Ok(self.request.clone()));
         Ok(Plan { shown: json!({ "services": found.services }), ..plan })
     }
-}
-
-fn id(listing: &wire::VolumeListing) -> &str {
-    listing.volume.as_ref().map_or("", |volume| volume.id.as_str())
 }
 
 #[derive(Debug, Default, Deserialize)]

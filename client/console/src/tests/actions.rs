@@ -84,13 +84,13 @@ async fn every_action_passes_on_the_managers_refusal() {
     let (fake, browser) = open().await;
     let paths = || ACTIONS.into_iter().chain(["/api/explain"]);
     for path in paths() {
-        assert_eq!(browser.post(path, BODY).await.status(), StatusCode::OK, "{path}");
+        assert_eq!(browser.confirm(path, BODY).await.status(), StatusCode::OK, "{path}");
     }
     for method in fixture::CHANGES.into_iter().chain(["RollbackStack"]) {
         fake.set_error(method, Status::permission_denied("ask an operator"));
     }
     for path in paths() {
-        let response = browser.post(path, BODY).await;
+        let response = browser.confirm(path, BODY).await;
         assert_eq!(response.status(), StatusCode::FORBIDDEN, "{path}");
         assert!(text(response).await.contains("ask an operator"), "{path}");
     }
@@ -105,7 +105,7 @@ async fn a_change_of_a_variable_keeps_the_secret_variables() {
         r#"{"name": "MODE"}"#,
         r#"{"name": "URL", "value": "db://app:${secret:key}@other"}"#,
     ] {
-        browser.post("/api/services/s1/variable", body).await;
+        browser.confirm("/api/services/s1/variable", body).await;
         let task = updates(&fake).pop().unwrap().spec.unwrap().task.unwrap();
         assert!(task.env[0].starts_with("URL=db://app:${secret:key}@"), "{body}");
         assert!(task.files.len() == 1 && task.files[0].variable, "{body}");
@@ -116,12 +116,12 @@ async fn a_change_of_a_variable_keeps_the_secret_variables() {
 #[tokio::test]
 async fn a_restart_forces_an_update_and_starts_a_stopped_service_instead() {
     let (fake, browser) = open().await;
-    browser.post("/api/services/s1/restart", "{}").await;
+    browser.confirm("/api/services/s1/restart", "{}").await;
     let mut spec = fixture::service(2).spec.unwrap();
     spec.task.as_mut().unwrap().force_update = 1;
     assert_eq!(updates(&fake)[0].spec, Some(spec));
     fixture::change_service(&fake, |service| service.stopped = true);
-    browser.post("/api/services/s1/restart", "{}").await;
+    browser.confirm("/api/services/s1/restart", "{}").await;
     assert_eq!((fake.calls("UpdateService"), fake.calls("StartService")), (1, 1));
 }
 
@@ -135,9 +135,9 @@ async fn another_image_is_checked_and_resolved_again_and_warnings_are_shown() {
     let warnings = vec!["it is stopped".to_owned()];
     let updated = wire::UpdateServiceResponse { warnings, ..Default::default() };
     fake.set_response("UpdateService", &updated);
-    let invalid = browser.post("/api/services/s1/image", r#"{"image": "NGINX"}"#).await;
+    let invalid = browser.confirm("/api/services/s1/image", r#"{"image": "NGINX"}"#).await;
     assert_eq!(invalid.status(), StatusCode::BAD_REQUEST);
-    let response = browser.post("/api/services/s1/image", BODY).await;
+    let response = browser.confirm("/api/services/s1/image", BODY).await;
     assert_eq!(outcome(response).await["notes"][0], "it is stopped");
     let request = updates(&fake).remove(0);
     assert!(request.resolve_image);
@@ -152,7 +152,7 @@ async fn an_update_is_repeated_after_a_conflict_and_retried_during_an_election()
         .fails("UpdateService", Status::unavailable("no leader"))
         .returns("UpdateService", &wire::UpdateServiceResponse::default());
     let browser = Browser::open(fixture::connect(&fake, "ada")).await;
-    assert_eq!(browser.post("/api/services/s1/run", "{}").await.status(), StatusCode::OK);
+    assert_eq!(browser.confirm("/api/services/s1/run", "{}").await.status(), StatusCode::OK);
     let sent = updates(&fake);
     assert_eq!((sent.len(), fake.calls("ListServices")), (3, 2));
     assert_ne!(sent[0].request_id, sent[1].request_id);
@@ -162,12 +162,12 @@ async fn an_update_is_repeated_after_a_conflict_and_retried_during_an_election()
 #[tokio::test]
 async fn a_backup_names_its_volume_and_no_removal_is_forced() {
     let (fake, browser) = open().await;
-    browser.post("/api/volumes/db/backup", r#"{"to": "offsite"}"#).await;
+    browser.confirm("/api/volumes/db/backup", r#"{"to": "offsite"}"#).await;
     let job = fake.requests::<wire::StartVolumeJobRequest>("StartVolumeJob").remove(0);
     assert_eq!((job.action.as_str(), job.target.as_str()), ("backup", "offsite"));
     assert_eq!(job.volumes, ["db"]);
-    browser.post("/api/volumes/db/remove", r#"{"force": true}"#).await;
-    browser.post("/api/images/i1/remove", r#"{"force": true}"#).await;
+    browser.confirm("/api/volumes/db/remove", r#"{"force": true}"#).await;
+    browser.confirm("/api/images/i1/remove", r#"{"force": true}"#).await;
     assert!(!fake.requests::<wire::RemoveVolumeRequest>("RemoveVolume")[0].force);
     assert!(!fake.requests::<wire::RemoveImageRequest>("RemoveImage")[0].force);
 }
@@ -177,7 +177,7 @@ async fn looking_at_the_rollback_of_a_stack_changes_nothing() {
     let (fake, browser) = open().await;
     assert_eq!(browser.get("/api/stacks/shop/releases/3/changes").await.status(), StatusCode::OK);
     assert_eq!(
-        browser.post("/api/stacks/shop/releases/3/rollback", "{}").await.status(),
+        browser.confirm("/api/stacks/shop/releases/3/rollback", "{}").await.status(),
         StatusCode::OK
     );
     let sent = fake.requests::<wire::RollbackStackRequest>("RollbackStack");
@@ -192,7 +192,7 @@ async fn one_variable_is_set_or_removed_and_the_others_stay() {
         task.env = vec!["A=1".to_owned(), "AB=2".to_owned()];
     });
     for body in [r#"{"name": "A", "value": " x=y"}"#, r#"{"name": "A"}"#, r#"{"name": "A=B"}"#] {
-        browser.post("/api/services/s1/variable", body).await;
+        browser.confirm("/api/services/s1/variable", body).await;
     }
     let sent = updates(&fake).into_iter().map(|it| it.spec.unwrap().task.unwrap().env.join(","));
     assert_eq!(sent.collect::<Vec<_>>(), ["A= x=y,AB=2", "AB=2"]);
@@ -202,7 +202,7 @@ async fn one_variable_is_set_or_removed_and_the_others_stay() {
 async fn a_secret_of_the_largest_size_arrives_unchanged() {
     let (fake, browser) = open().await;
     let data = " \n".repeat(250 << 10);
-    assert_eq!(browser.post("/api/secrets/f1/update", &data).await.status(), StatusCode::OK);
+    assert_eq!(browser.confirm("/api/secrets/f1/update", &data).await.status(), StatusCode::OK);
     let sent = fake.requests::<wire::UpdateMaterialRequest>("UpdateSecret").remove(0);
     assert_eq!(sent.data, data.into_bytes());
 }
@@ -213,7 +213,7 @@ async fn a_request_that_is_too_large_is_told_the_limit() {
     for (path, kib) in
         [("/api/services/s1/variable", 17), ("/api/sign-in", 17), ("/api/secrets/f1/update", 2000)]
     {
-        let response = browser.post(path, &" ".repeat(kib << 10)).await;
+        let response = browser.confirm(path, &" ".repeat(kib << 10)).await;
         assert_eq!(response.status(), StatusCode::PAYLOAD_TOO_LARGE, "{path}");
         let text = super::text(response).await;
         assert!(text.contains("limit 16 KiB, and 500 KiB for the data"), "{text}");

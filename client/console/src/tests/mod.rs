@@ -73,6 +73,11 @@ impl Browser {
         self.send("POST", path, body).await
     }
 
+    /// Confirms a dialog. The fake cluster compares no versions, so any will do.
+    async fn confirm(&self, path: &str, body: &str) -> Response {
+        self.post(&format!("{path}?version=3"), body).await
+    }
+
     /// Returns the JSON of a request that must succeed.
     async fn json(&self, path: &str) -> Value {
         let response = self.get(path).await;
@@ -255,14 +260,14 @@ async fn scaling_changes_only_replicas_and_sends_the_version() {
     let fake = fixture::cluster(2);
     fake.set_response("UpdateService", &wire::UpdateServiceResponse::default());
     let browser = Browser::open(fixture::connect(&fake, "ada")).await;
-    let response = browser.post("/api/services/s1/scale", "{\"replicas\": 5}").await;
+    let response = browser.confirm("/api/services/s1/scale", "{\"replicas\": 5}").await;
     assert_eq!(response.status(), StatusCode::OK);
     let requests: Vec<wire::UpdateServiceRequest> = fake.requests("UpdateService");
     let mut spec = fixture::service(2).spec.unwrap();
     spec.replicated = Some(wire::ReplicatedMode { replicas: 5 });
     assert_eq!(requests[0].spec, Some(spec));
     assert_eq!(requests[0].version, 3);
-    let wrong = browser.post("/api/services/s1/scale", "{}").await;
+    let wrong = browser.confirm("/api/services/s1/scale", "{}").await;
     assert_eq!(wrong.status(), StatusCode::BAD_REQUEST);
     assert!(text(wrong).await.contains("replicas"));
 }
@@ -272,7 +277,7 @@ async fn a_stopped_service_can_be_started() {
     let fake = fixture::cluster(2);
     fake.set_response("StartService", &wire::StartServiceResponse::default());
     let browser = Browser::open(fixture::connect(&fake, "ada")).await;
-    let response = browser.post("/api/services/s1/start", "{}").await;
+    let response = browser.confirm("/api/services/s1/start", "{}").await;
     assert_eq!(response.status(), StatusCode::OK);
     let requests: Vec<wire::StartServiceRequest> = fake.requests("StartService");
     assert_eq!(requests[0].target, "s1");

@@ -15,6 +15,6 @@ mod timeline;
 
 pub use observations::Observations;
 pub use problem::{MAX_EFFECTS, Problem, service_of};
-pub use rules::{find, is_muted_by_label, no_majority};
+pub use rules::{find, is_muted_by_label, mute_in_force, no_majority};
 
 pub use timeline::Timeline;

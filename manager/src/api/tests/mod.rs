@@ -21,6 +21,7 @@ mod reads;
 mod registry_login;
 mod releases;
 mod secret_or_config;
+mod seen;
 mod service;
 mod shared_routes;
 mod stack_users;

@@ -61,6 +61,12 @@ impl<'a> Page<'a> {
         Ok(self.host.sh(&[&fixed[..], options].concat())?.stdout)
     }
 
+    /// Opens the dialog of a change and confirms it. Returns the response with its head.
+    fn change(&self, path: &str, body: &str) -> anyhow::Result<String> {
+        let checked = self.curl(&["-d", body], &format!("{path}?check=true"))?;
+        self.curl(&["-i", "-d", body], &at_version(path, &checked))
+    }
+
     /// Returns what arrives within two seconds, since streams stay open. That may be nothing.
     fn stream(&self, path: &str) -> anyhow::Result<String> {
         self.curl(&["-m", "2"], path)
@@ -84,6 +90,13 @@ impl Drop for Page<'_> {
     }
 }
 
+/// Adds the version from the body of a check to a path. If the check has failed, so will the change.
+pub(super) fn at_version(path: &str, checked: &str) -> String {
+    let checked: Value = serde_json::from_str(checked).unwrap_or_default();
+    let version = checked["version"].as_str().unwrap_or_default();
+    format!("{path}?version={}", version.replace(' ', "%20"))
+}
+
 fn service<'a>(seen: &'a Value, name: &str) -> Option<&'a Value> {
     seen["services"]["put"].as_array()?.iter().find(|service| service["name"] == name)
 }
@@ -105,8 +118,7 @@ fn an_admin_sees_everything_and_scales(cluster: &Cluster, config: &Path) -> anyh
     assert_eq!(web["running"], 2);
     assert_eq!(web["health"], "good");
     let id = web["id"].as_str().context("no ID")?;
-    let scaled =
-        page.curl(&["-i", "-d", "{\"replicas\": 3}"], &format!("/api/services/{id}/scale"))?;
+    let scaled = page.change(&format!("/api/services/{id}/scale"), "{\"replicas\": 3}")?;
     ensure!(scaled.contains("200 OK"), "{scaled}");
     cluster.wait("the page to show the third task", || {
         let seen = page.first_message().ok()?;
@@ -127,7 +139,7 @@ fn an_admin_restarts_stops_and_starts(
 ) -> anyhow::Result<()> {
     let act = |action: &str| -> anyhow::Result<()> {
         let path = format!("/api/services/{id}/{action}");
-        let done = page.curl(&["-i", "-d", "{}"], &path)?;
+        let done = page.change(&path, "{}")?;
         ensure!(done.contains("200 OK"), "{action}: {done}");
         Ok(())
     };
@@ -154,7 +166,7 @@ fn an_admin_sees_and_removes_a_volume(cluster: &Cluster, page: &Page<'_>) -> any
         ensure!(listed.contains("200 OK"), "{list}: {listed}");
         ensure!(listed.contains("scratch") == (list == "volumes"), "{list}: {listed}");
     }
-    let removed = page.curl(&["-i", "-d", "{}"], "/api/volumes/scratch/remove")?;
+    let removed = page.change("/api/volumes/scratch/remove", "{}")?;
     ensure!(removed.contains("200 OK"), "{removed}");
     let left = cluster.first_manager().weft_ok(&["volume", "ls"])?;
     ensure!(!left.contains("scratch"), "{left}");
@@ -187,7 +199,7 @@ fn a_user_of_a_stack_cannot_reach_other_services(
     ensure!(service(&page.first_message()?, "web").is_none());
     let mut refusals = vec![page.curl(&["-i"], "/api/services/web/spec")?];
     for action in ["restart", "run", "stop", "start", "rollback", "remove"] {
-        refusals.push(page.curl(&["-i", "-d", "{}"], &format!("/api/services/web/{action}"))?);
+        refusals.push(page.change(&format!("/api/services/web/{action}"), "{}")?);
     }
     let mut disable = Command::new(weft_binary()?);
     disable.args(["--context", "sam", "console", "disable"]).env("WEFT_CONFIG", config);
@@ -206,12 +218,12 @@ fn a_viewer_can_only_read(cluster: &Cluster, config: &Path) -> anyhow::Result<()
     assert_eq!(seen["me"]["role"], "viewer");
     let id = service(&seen, "web").context("no service")?["id"].to_string();
     let scale = format!("/api/services/{}/scale", id.trim_matches('"'));
-    let mut refusals = vec![page.curl(&["-i", "-d", "{\"replicas\": 0}"], &scale)?];
+    let mut refusals = vec![page.change(&scale, "{\"replicas\": 0}")?];
     for path in ["/api/audit", "/api/secrets", "/api/configs"] {
         refusals.push(page.curl(&["-i"], path)?);
     }
     for action in ["restart", "run", "stop", "start", "rollback", "remove"] {
-        refusals.push(page.curl(&["-i", "-d", "{}"], &format!("/api/services/web/{action}"))?);
+        refusals.push(page.change(&format!("/api/services/web/{action}"), "{}")?);
     }
     for refused in refusals {
         ensure!(refused.contains("403") && refused.contains("not permitted"), "{refused}");

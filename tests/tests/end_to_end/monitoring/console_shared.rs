@@ -1,5 +1,6 @@
 //! The console that a team shares: behind an HTTPS route, with passwords, sessions and a shell.
 
+use super::console::at_version;
 use anyhow::{Context, ensure};
 use serde_json::json;
 use weft_rig::Host;
@@ -58,7 +59,10 @@ impl Browser<'_> {
     fn scale(&self, service: &str) -> anyhow::Result<u16> {
         let path = format!("/api/services/{service}/scale");
         // Over HTTP/2, curl fails if a refusal ends the stream before it has sent the body.
-        Ok(self.send(&path, &["--http1.1", "-d", r#"{"replicas": 2}"#])?.status)
+        let options = ["--http1.1", "-d", r#"{"replicas": 2}"#];
+        let checked = self.send(&format!("{path}?check=true"), &options)?.text;
+        let body = checked.lines().last().unwrap_or_default();
+        Ok(self.send(&at_version(&path, body), &options)?.status)
     }
 
     fn sign_in(&self, user: &str, password: &str) -> anyhow::Result<Self> {

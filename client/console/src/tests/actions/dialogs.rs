@@ -9,7 +9,8 @@ use weft_client::fake::FakeCluster;
 use weft_proto::fixture::web;
 use weft_proto::object::Service;
 use weft_proto::task_state::TaskState;
-use weft_proto::wire;
+use weft_proto::wire::seen_version::Object;
+use weft_proto::{seen, wire};
 
 async fn check(browser: &Browser, path: &str, body: &str) -> Value {
     outcome(browser.post(&format!("{path}?check=true"), body).await).await
@@ -47,42 +48,51 @@ async fn only_a_check_may_lack_the_new_value() {
         let path = format!("/api/services/s1/{action}");
         let checked = check(&browser, &path, "{}").await;
         assert_eq!(checked["shown"], json!({"replicas": 2, "image": "nginx:1", "variables": []}));
-        assert_eq!(browser.post(&path, "{}").await.status(), StatusCode::BAD_REQUEST, "{path}");
+        assert_eq!(browser.confirm(&path, "{}").await.status(), StatusCode::BAD_REQUEST, "{path}");
     }
     assert_eq!((fake.calls("CheckChange"), changes(&fake)), (3, 0));
 }
 
 #[tokio::test]
-async fn every_action_is_made_only_at_the_version_of_its_check() {
+async fn no_action_is_made_without_a_version() {
     let (fake, browser) = open().await;
     for path in ACTIONS {
-        let response = browser.post(&format!("{path}?version=other"), BODY).await;
-        assert_eq!(response.status(), StatusCode::PRECONDITION_FAILED, "{path}");
+        let response = browser.post(path, BODY).await;
+        assert_eq!(response.status(), StatusCode::BAD_REQUEST, "{path}");
     }
     assert_eq!(changes(&fake), 0);
-    for path in ACTIONS {
-        let checked = check(&browser, path, BODY).await;
-        let version = checked["version"].as_str().unwrap().replace(' ', "%20");
-        let response = browser.post(&format!("{path}?version={version}"), BODY).await;
-        assert_eq!(response.status(), StatusCode::OK, "{path}");
-    }
-    assert_eq!(fake.requests::<wire::UpdateMaterialRequest>("UpdateConfig")[0].version, 2);
 }
 
 #[tokio::test]
-async fn a_new_spec_refuses_a_change_and_a_new_status_does_not() {
+async fn every_action_tells_the_manager_the_version_that_was_shown() {
     let (fake, browser) = open().await;
-    let path = "/api/services/s1/rollback?version=3";
-    let written = |spec_version| {
+    for method in fixture::CHANGES.into_iter().chain(["RollbackStack"]) {
+        fake.set_error(method, seen::refusal("no".to_owned()));
+    }
+    // The ID of an image names its content.
+    let paths = ACTIONS.into_iter().filter(|path| !path.starts_with("/api/images/"));
+    for (number, path) in paths.enumerate() {
+        let response = browser.post(&format!("{path}?version={number}"), BODY).await;
+
+        assert_eq!(response.status(), StatusCode::PRECONDITION_FAILED, "{path}");
+        assert!(text(response).await.contains("was changed while this dialog was open"), "{path}");
+        assert_eq!(fake.seen()[number].version, number.to_string(), "{path}");
+    }
+}
+
+#[tokio::test]
+async fn the_version_of_a_service_moves_with_its_spec_and_not_with_its_status() {
+    let (fake, browser) = open().await;
+    let path = "/api/services/s1/rollback";
+    for (spec_version, shown) in [(0, "9"), (3, "3")] {
         fixture::change_service(&fake, |service| {
             service.meta.as_mut().unwrap().version = 9;
             service.spec_version = spec_version;
         });
-    };
-    written(0);
-    assert!(text(browser.post(path, "{}").await).await.contains("service web was changed"));
-    written(3);
-    assert_eq!(browser.post(path, "{}").await.status(), StatusCode::OK);
+        assert_eq!(check(&browser, path, "{}").await["version"], shown);
+    }
+    assert_eq!(browser.confirm(path, "{}").await.status(), StatusCode::OK);
+    assert_eq!(fake.seen(), [seen::at(Object::Service("s1".to_owned()), 3)]);
     let sent = fake.requests::<wire::RollbackServiceRequest>("RollbackService");
     assert_eq!(Vec::from_iter(sent.iter().map(|request| request.version)), [9]);
 }
@@ -92,7 +102,7 @@ async fn adding_a_variable_does_not_replace_one() {
     let (fake, browser) = open().await;
     fixture::change_service(&fake, fixture::add_secret_variable);
     let body = r#"{"name": "URL", "value": "", "is_new": true}"#;
-    let response = browser.post("/api/services/s1/variable", body).await;
+    let response = browser.confirm("/api/services/s1/variable", body).await;
     assert!(text(response).await.contains("already has a variable URL"));
     assert!(updates(&fake).is_empty());
 }
@@ -100,7 +110,7 @@ async fn adding_a_variable_does_not_replace_one() {
 #[tokio::test]
 async fn a_secret_of_only_a_line_break_is_not_stored() {
     let (fake, browser) = open().await;
-    let response = browser.post("/api/secrets/f1/update", "\r\n").await;
+    let response = browser.confirm("/api/secrets/f1/update", "\r\n").await;
     assert_eq!((response.status(), changes(&fake)), (StatusCode::BAD_REQUEST, 0));
 }
 
@@ -116,7 +126,7 @@ async fn start(service: &Service, states: &[TaskState]) -> Value {
     fake.set_response("StartService", &started);
     fake.set_response("ListTasks", &wire::ListTasksResponse { tasks, ..Default::default() });
     fake.set_response("GetProgrammed", &wire::GetProgrammedResponse::default());
-    outcome(browser.post("/api/services/web/start", "{}").await).await
+    outcome(browser.confirm("/api/services/web/start", "{}").await).await
 }
 
 #[tokio::test]
@@ -142,7 +152,7 @@ async fn activating_a_node_ends_its_drain_and_is_not_undone() {
         let fake = fake.returns("ListNodes", &listed(activated.clone()));
         let body = json!({"availability": "drain", "move_volumes": move_volumes}).to_string();
 
-        let ended = outcome(browser.post(&path, &body).await).await;
+        let ended = outcome(browser.confirm(&path, &body).await).await;
 
         assert!(ended["error"].as_str().unwrap().contains("has ended the drain"), "{ended}");
         let requests = fake.requests::<wire::UpdateNodeRequest>("UpdateNode");

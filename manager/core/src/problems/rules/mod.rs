@@ -99,12 +99,21 @@ pub fn find(
     found.extend(volumes::problems(state));
     found.extend(of_receivers(state));
     for problem in found.iter_mut().filter(|problem| problem.mute.is_none()) {
-        let mute = state.cluster().and_then(|cluster| cluster.mutes.get(&problem.key));
-        problem.mute =
-            mute.filter(|mute| mute.until > now && covers(mute, problem, known)).cloned();
+        problem.mute = mute_in_force(state, problem, known, now).cloned();
     }
     found.sort_by_key(|problem| problem.severity);
     found
+}
+
+/// Returns the mute that a user has given a problem, unless it has ended or the problem has got worse.
+pub fn mute_in_force<'a>(
+    state: &'a State,
+    problem: &Problem,
+    known: &Timeline,
+    now: Timestamp,
+) -> Option<&'a Mute> {
+    let mute = state.cluster()?.mutes.get(&problem.key)?;
+    (mute.until > now && covers(mute, problem, known)).then_some(mute)
 }
 
 /// Checks that a problem is no worse than it was when a user muted it.
