@@ -198,6 +198,12 @@ pub fn is_denied(error: &anyhow::Error) -> bool {
     error.downcast_ref::<RequestError>().is_some_and(RequestError::is_denied)
 }
 
+/// Reports whether the next request may succeed, as after an election.
+pub fn is_transient(error: &anyhow::Error) -> bool {
+    let refused = error.downcast_ref::<RequestError>();
+    refused.is_some_and(|refused| refused.is_transient() || refused.is_disconnected())
+}
+
 /// Status messages that the client generates when a connection breaks.
 const BROKEN: [&str; 3] = ["transport error", "h2 protocol error", "operation was canceled"];
 

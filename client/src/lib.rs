@@ -37,6 +37,6 @@ pub mod volume_job;
 pub mod watch;
 
 pub use connection::{Client, Control, default_socket};
-pub use error::{RequestError, Unreachable, is_denied};
+pub use error::{RequestError, Unreachable, is_denied, is_transient};
 pub use pushback::RetryingChannel;
 pub use stale_reads::{STALE, stale_read};

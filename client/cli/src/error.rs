@@ -2,7 +2,8 @@
 
 use std::io;
 use std::process::ExitCode;
-use weft_client::{RequestError, Unreachable};
+use weft_client::Unreachable;
+pub(crate) use weft_client::is_transient;
 
 /// Interruption by Ctrl-C, with the message for the user.
 #[derive(Debug, thiserror::Error)]
@@ -44,10 +45,4 @@ pub(crate) fn message(error: &anyhow::Error) -> String {
     } else {
         format!("weft: {error:#}")
     }
-}
-
-/// Reports whether the next request may succeed, as after an election.
-pub(crate) fn is_transient(error: &anyhow::Error) -> bool {
-    let refused = error.downcast_ref::<RequestError>();
-    refused.is_some_and(|refused| refused.is_transient() || refused.is_disconnected())
 }

@@ -136,7 +136,7 @@ export const drain = (node) => confirm({
       text: `Its tasks move to other nodes, and it gets no new ones until you activate it again.${volumes.length ? ' A task whose volume stays here stops until then.' : ''}`,
       more: [isLast && h('p.says', {}, 'No other node can take its tasks.'), facts([['Tasks', tasks.map(({ name }) => name).join(', ') || 'none'], ['Volumes', volumes.join(', ')]])],
       fields: [volumes.length > 0 && node.state !== 'down' && { name: 'Move the volumes first. Their tasks restart once; if a volume cannot move, the node is not drained.', input: { type: 'checkbox', checked: true } }],
-      line: (move) => `weft node drain ${node.name}${move ? ' --move-volumes' : ''}`,
+      line: (move) => `weft node drain ${node.name}${move ? ' --move-volumes' : ''} --wait`,
       body: (move) => ({ move_volumes: move }),
       done: () => `${node.name} is drained.`,
     };

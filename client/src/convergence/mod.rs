@@ -1,5 +1,7 @@
 //! Waits for the outcome of a change, by the same rules for the command line and the console.
 
+pub mod drain;
+mod drain_dns;
 pub mod removal;
 pub mod secret_or_config;
 pub mod service;

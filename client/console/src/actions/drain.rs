@@ -1,21 +1,18 @@
-//! Follows a drain: moves the volumes off a node, and waits until its tasks have left.
+//! Follows a drain: moves the volumes off a node, and waits until it is safe to reboot.
 
 use crate::actions::caller::Caller;
 use crate::actions::job;
 use crate::actions::reporter::Reporter;
 use crate::error::{ApiError, Result};
-use axum::http::StatusCode;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::time::sleep;
-use weft_client::convergence::{Observer, secret_or_config};
+use weft_client::convergence::drain::watch;
 use weft_client::drain::{self, VolumeMoves};
 use weft_client::{Client, volume_job};
-use weft_proto::object::{Node, Task};
+use weft_proto::object::Node;
 use weft_proto::wire;
 
-/// Time between two looks at the node.
-const POLL: Duration = Duration::from_millis(500);
+/// As long as `weft node drain --wait` waits by default.
+const TIMEOUT: Duration = Duration::from_secs(15 * 60);
 
 /// Fetches the node with this ID.
 pub(super) async fn find_node(client: &Client, id: &str) -> Result<wire::Node> {
@@ -63,52 +60,10 @@ async fn move_all(
     Ok(())
 }
 
-/// Waits until no task is left on a node.
-pub(super) async fn emptied(
-    client: &Client,
-    id: &str,
-    reporter: &mut Reporter,
-    progressed: &AtomicBool,
-) -> Result<()> {
-    let mut fewest = usize::MAX;
-    loop {
-        match tasks_left(client, id).await {
-            Ok(left) if left.is_empty() => return Ok(()),
-            Ok(left) => {
-                progressed.fetch_or(left.len() < fewest, Ordering::Relaxed);
-                fewest = fewest.min(left.len());
-                reporter.say(format!("tasks left: {}", secret_or_config::listed(&left)));
-            }
-            Err(error) if error.status == StatusCode::SERVICE_UNAVAILABLE => {
-                reporter.show_error(&error.message);
-            }
-            Err(error) => return Err(error),
-        }
-        sleep(POLL).await;
-    }
-}
-
-/// Names the tasks that have not stopped. Those of a node that is down cannot be waited for.
-async fn tasks_left(client: &Client, id: &str) -> Result<Vec<String>> {
-    let node = find_node(client, id).await?;
-    if node.spec.unwrap_or_default().availability() != wire::Availability::Drain {
-        let host = node.description.unwrap_or_default().hostname;
-        let reason = format!("{host} is not drained: a later command has ended the drain");
-        return Err(ApiError::failed(reason));
-    }
-    if node.status.unwrap_or_default().state() == wire::NodeState::Down {
-        return Ok(Vec::new());
-    }
-    let request = wire::ListTasksRequest { node: id.to_owned(), ..wire::ListTasksRequest::all() };
-    let mut listed = client.control().list_tasks(request).await?.into_inner();
-    let mut tasks = listed.read_tasks().map_err(ApiError::failed)?;
-    tasks.retain(|task| !task.status.state.is_terminal());
-    Ok(tasks.iter().map(with_status).collect())
-}
-
-fn with_status(task: &Task) -> String {
-    match task.status.message.as_str() {
-        "" => task.name(),
-        message => format!("{} ({message})", task.name()),
-    }
+/// Waits until the node with this ID is safe to reboot.
+pub(super) async fn finished(client: &Client, id: &str, reporter: &mut Reporter) -> Result<()> {
+    let nodes = [Node::try_from(find_node(client, id).await?)?];
+    let ended = watch(client, TIMEOUT, &nodes, |reason| reporter.say(reason.to_owned())).await;
+    reporter.notes.extend(ended.map_err(ApiError::failed)?);
+    Ok(())
 }

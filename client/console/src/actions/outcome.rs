@@ -38,7 +38,7 @@ pub(super) enum Outcome {
         number: u64,
     },
     Job(Box<wire::JobListing>),
-    /// The tasks leave the node with this ID.
+    /// Tasks and public names leave the node with this ID.
     Drain(String),
     /// The volumes leave a node, and then its tasks.
     Moves(Box<Node>),
@@ -54,11 +54,11 @@ impl Outcome {
     }
 
     pub(super) async fn follow(self, caller: &Caller, reporter: &mut Reporter) -> Result<()> {
-        // Volume jobs take as long as their data needs, so the timeout is not for them.
         if let Outcome::Moves(node) = &self {
             drain::move_volumes(caller, node, reporter).await?;
         }
-        let has_timeout = !matches!(self, Outcome::Job(_));
+        // Volume jobs take as long as their data needs, and a drain has its own timeout.
+        let has_timeout = !matches!(self, Outcome::Job(_) | Outcome::Drain(_) | Outcome::Moves(_));
         let progressed = AtomicBool::new(false);
         tokio::select! {
             ended = self.wait(&caller.client, reporter, &progressed) => ended,
@@ -98,10 +98,8 @@ impl Outcome {
                 reporter.notes.extend(warnings);
                 Ok(())
             }
-            Outcome::Drain(node) => drain::emptied(client, &node, reporter, progressed).await,
-            Outcome::Moves(node) => {
-                drain::emptied(client, node.id.as_str(), reporter, progressed).await
-            }
+            Outcome::Drain(node) => drain::finished(client, &node, reporter).await,
+            Outcome::Moves(node) => drain::finished(client, node.id.as_str(), reporter).await,
         }
     }
 }

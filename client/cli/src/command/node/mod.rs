@@ -2,7 +2,6 @@
 
 mod add;
 mod drain;
-mod drain_dns;
 mod drain_preview;
 mod machines;
 mod move_volumes;

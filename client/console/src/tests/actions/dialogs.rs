@@ -3,6 +3,7 @@
 use super::{ACTIONS, BODY, open, outcome, updates};
 use crate::tests::{Browser, fixture, text};
 use axum::http::StatusCode;
+use futures::StreamExt;
 use serde_json::{Value, json};
 use tonic::Status;
 use weft_client::fake::FakeCluster;
@@ -158,4 +159,50 @@ async fn activating_a_node_ends_its_drain_and_is_not_undone() {
         let requests = fake.requests::<wire::UpdateNodeRequest>("UpdateNode");
         assert_eq!(Vec::from_iter(requests.iter().map(|it| it.availability())), [sent]);
     }
+}
+
+/// Drains the first of three managers, which has no tasks, and returns the first line of the response.
+async fn first_step_of_a_drain(names: Vec<wire::ManagedName>, third_is_reachable: bool) -> Value {
+    let mut node = wire::Node::from(&weft_proto::fixture::node(1));
+    node.spec.as_mut().unwrap().set_availability(wire::Availability::Drain);
+    let id = node.id.clone();
+    let member = |(id, reachable): (&str, bool)| wire::ManagerMember {
+        node_id: id.to_owned(),
+        voter: true,
+        reachable,
+        ..Default::default()
+    };
+    let members =
+        [(id.as_str(), true), ("n2", true), ("n3", third_is_reachable)].map(member).into();
+    let in_dns = |id: &str| wire::DnsNode {
+        id: id.to_owned(),
+        addresses: vec![id.to_owned()],
+        ..Default::default()
+    };
+    let (fake, browser) = open().await;
+    let listed = wire::ListNodesResponse { nodes: vec![node], members, ..Default::default() };
+    fake.set_response("ListNodes", &listed);
+    fake.set_response("ListTasks", &wire::ListTasksResponse::default());
+    let nodes = vec![in_dns(&id), in_dns("n2")];
+    fake.set_response("ListDnsNames", &wire::ListDnsNamesResponse { names, nodes });
+
+    let response = browser.confirm(&format!("/api/nodes/{id}/availability"), BODY).await;
+
+    let lines = response.into_body().into_data_stream();
+    let mut lines = lines.filter(|line| std::future::ready(line.as_ref().unwrap().len() > 1));
+    serde_json::from_slice(&lines.next().await.unwrap().unwrap()).unwrap()
+}
+
+#[tokio::test]
+async fn a_drain_waits_until_no_public_name_leads_to_the_node() {
+    let served = vec![weft_proto::fixture::node(1).id.to_string()];
+    let name = wire::ManagedName { name: "shop.test".to_owned(), served, ..Default::default() };
+    let line = first_step_of_a_drain(vec![name], true).await;
+    assert!(line["step"].as_str().unwrap().starts_with("shop.test still points to"), "{line}");
+}
+
+#[tokio::test]
+async fn a_drain_waits_until_enough_other_managers_are_reachable() {
+    let line = first_step_of_a_drain(Vec::new(), false).await;
+    assert!(line["step"].as_str().unwrap().contains("1 of 3 managers"), "{line}");
 }

@@ -1,6 +1,6 @@
 //! Finds out whether public DNS names still lead clients to drained nodes.
 
-use weft_client::{Client, Control};
+use crate::{Client, Control};
 use weft_proto::object::{Node, Omission};
 use weft_proto::wire;
 
