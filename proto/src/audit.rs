@@ -1,5 +1,6 @@
 //! Defines the records of the audit log: which user or node changed what.
 
+use crate::id::ServiceId;
 use crate::time::Timestamp;
 
 /// Maximum length of each field of an [`Actor`], in bytes: enough for the longest identity, or a
@@ -30,4 +31,6 @@ pub struct AuditRecord {
     pub at: Timestamp,
     /// Caller and summary.
     pub actor: Actor,
+    /// The service that it has removed, which leaves no object with that revision.
+    pub removed_service: Option<ServiceId>,
 }

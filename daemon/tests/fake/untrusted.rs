@@ -210,7 +210,12 @@ impl Fake {
     fn fill_reports(&self) {
         let fake = &self.cluster;
         let actor = wire::Actor { identity: text(), origin: text(), call: text(), summary: text() };
-        let records = vec![wire::AuditRecord { revision: 1, at_ms: NOW, actor: Some(actor) }];
+        let records = vec![wire::AuditRecord {
+            revision: 1,
+            at_ms: NOW,
+            actor: Some(actor),
+            ..Default::default()
+        }];
         fake.set_response("ListAudit", &wire::ListAuditResponse { records, revision: 1 });
         let grade = wire::finding::Grade::Problem.into();
         let finding =

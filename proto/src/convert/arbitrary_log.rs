@@ -256,11 +256,14 @@ fn actor() -> impl Strategy<Value = Actor> {
 }
 
 fn audit_record() -> impl Strategy<Value = AuditRecord> {
-    (any::<u64>(), at(), actor()).prop_map(|(revision, at, actor)| AuditRecord {
-        revision,
-        at,
-        actor,
-    })
+    (any::<u64>(), at(), actor(), any::<Option<u128>>()).prop_map(
+        |(revision, at, actor, removed)| AuditRecord {
+            revision,
+            at,
+            actor,
+            removed_service: removed.map(crate::ServiceId::from_entropy),
+        },
+    )
 }
 
 pub(super) fn command() -> impl Strategy<Value = Command> {

@@ -1,4 +1,4 @@
-//! Converts audit records. They hold only display strings, so there is nothing to validate.
+//! Converts audit records. They are only displayed, so nothing in them is refused.
 
 use crate::audit::{Actor, AuditRecord};
 use crate::time::Timestamp;
@@ -32,6 +32,7 @@ impl From<&AuditRecord> for wire::AuditRecord {
             revision: record.revision,
             at_ms: record.at.as_millis(),
             actor: Some((&record.actor).into()),
+            removed_service_id: record.removed_service.map(|id| id.to_string()).unwrap_or_default(),
         }
     }
 }
@@ -42,6 +43,7 @@ impl From<wire::AuditRecord> for AuditRecord {
             revision: wire.revision,
             at: Timestamp::from_millis(wire.at_ms),
             actor: wire.actor.map(Into::into).unwrap_or_default(),
+            removed_service: wire.removed_service_id.parse().ok(),
         }
     }
 }

@@ -74,6 +74,7 @@ mod tests {
                 call: "Control/GetJoinToken".to_owned(),
                 summary: summary.to_owned(),
             }),
+            ..wire::AuditRecord::default()
         };
         let rows = rows(vec![
             record("spiffe://c/user/alice", "created\nservice web"),

@@ -126,7 +126,7 @@ impl History {
         }
         let mut source = source(state, &changed, now);
         if changed.is_empty() {
-            source.author_name = last.and_then(|last| remover(state, last)).unwrap_or_default();
+            source.author_name = remover(state, &removed).unwrap_or_default();
         }
         let mut release = start::started(state, &self.next(ReleaseKind::Manual, source));
         let seen = Observed { now, ..Observed::default() };
@@ -255,15 +255,11 @@ fn source(state: &State, changed: &[&Service], now: Timestamp) -> ReleaseSource 
     }
 }
 
-/// Returns who has removed a service of the `last` release. That leaves no object with the revision of
-/// its audit record, so it is known only if all removals since then were by one caller.
-fn remover(state: &State, last: &StackRelease) -> Option<String> {
-    let mut callers = state
-        .audit()
-        .filter(|it| it.at >= last.meta.created_at && it.actor.call == "Control/RemoveService")
-        .map(|it| &it.actor.identity);
-    let first = callers.next()?;
-    callers.all(|other| other == first).then(|| first.clone())
+/// Returns who has made the last of these removals.
+fn remover(state: &State, removed: &[ReleaseStep]) -> Option<String> {
+    let is_removed = |id| removed.iter().any(|step| step.id == id);
+    let removals = state.audit().filter(|record| record.removed_service.is_some_and(is_removed));
+    removals.max_by_key(|record| record.revision).map(|record| record.actor.identity.clone())
 }
 
 /// Returns one transaction for each stack whose history needs it, and whether another may become due

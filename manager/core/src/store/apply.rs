@@ -111,7 +111,7 @@ impl State {
             }
         }
         if let Some(actor) = actor {
-            self.record_audit(revision, at, actor);
+            self.record_audit(revision, at, actor, steps.iter().map(Step::key));
         }
         self.drop_abandoned_parts(at);
         let result = Ok(revision);

@@ -28,10 +28,10 @@ fn the_removal_of_a_service_has_its_author() {
 }
 
 #[test]
-fn nobody_is_named_if_the_audit_log_leaves_open_who_has_removed_it() {
+fn of_several_removals_in_one_release_the_last_names_the_author() {
     let mut world = shop();
     remove(&mut world, "worker", "local/uid/0");
     remove(&mut world, "mailer", "local/uid/1000");
     world.pass(5);
-    assert_eq!(world.release(2).author, "");
+    assert!(world.release(2).author.contains("1000"));
 }
