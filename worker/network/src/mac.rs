@@ -7,7 +7,8 @@ use weft_kernel::netlink::Mac;
 /// computed, so every node knows it without ARP or a lookup.
 ///
 /// The first byte marks the address as locally administered, the second encodes the IP family. Of
-/// an IPv6 address the last 32 bits are used, in which the addresses of one subnet differ. Pure.
+/// an IPv6 address the last 32 bits are used, in which the addresses of one subnet differ. The
+/// rules of a task's gateway rely on an IPv4 address being the last four bytes. Pure.
 pub fn mac_of(ip: IpAddr) -> Mac {
     match ip {
         IpAddr::V4(ip) => {

@@ -167,6 +167,29 @@ fn a_vpn_client_can_add_a_route_through_its_default_gateway() -> anyhow::Result<
 }
 
 #[test]
+fn a_vpn_client_that_sends_everything_to_its_gateway_still_has_its_neighbors() -> anyhow::Result<()>
+{
+    let cluster = start("ownrule", 1)?;
+    create(&cluster, "vpn --cap-add NET_ADMIN --constraint node.role==manager", "weft whoami")?;
+    create(&cluster, "near --constraint node.role==manager", "weft whoami")?;
+    create(&cluster, "far --constraint node.role==worker", "weft whoami")?;
+    let rule = "ip route add default via $(ip route show default | cut -d' ' -f3) table 200
+        ip rule add from $(dig +short vpn.1) lookup 200";
+    sh(&cluster, "vpn.1", rule)?;
+
+    for (from, to) in [("vpn", "near"), ("vpn", "far"), ("near", "vpn"), ("far", "vpn")] {
+        let (caller, called) = (format!("{from}.1"), format!("{to}.1"));
+        for name in [to.to_owned(), format!("tasks.{to}")] {
+            let call = format!("curl -fsS -m 5 http://{name}:8000/");
+            cluster.wait(&format!("an answer of {name} to {from}"), || {
+                sh(&cluster, &caller, &call).ok().filter(|page| page.contains(&called))
+            })?;
+        }
+    }
+    cluster.down()
+}
+
+#[test]
 fn a_vpn_client_keeps_no_route_to_a_removed_node() -> anyhow::Result<()> {
     let cluster = start("exnode", 1)?;
     create(&cluster, "vpn --cap-add NET_ADMIN --constraint node.role==manager", "sleep 999")?;

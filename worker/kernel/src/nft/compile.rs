@@ -67,7 +67,10 @@ impl<'a> Compiler<'a> {
                 self.lookup(set, None, *absent, false);
             }
             Expr::Write { target, source } => {
-                if matches!(target, Target::EtherDestination | Target::EtherSource) {
+                if matches!(
+                    target,
+                    Target::EtherDestination | Target::EtherDestinationEnd | Target::EtherSource
+                ) {
                     self.require(Needs::Ethernet);
                 }
                 if matches!(target, Target::UdpSourcePort | Target::UdpDestinationPort) {
@@ -237,8 +240,9 @@ impl<'a> Compiler<'a> {
                 wire.bytes(3, &[0]);
                 wire.number(4, FIRST);
             }),
-            Target::EtherDestination => self.write_link(0),
-            Target::EtherSource => self.write_link(6),
+            Target::EtherDestination => self.write_link(0, 6),
+            Target::EtherDestinationEnd => self.write_link(2, 4),
+            Target::EtherSource => self.write_link(6, 6),
             Target::UdpSourcePort => self.write_udp_port(0),
             Target::UdpDestinationPort => self.write_udp_port(2),
         }
@@ -280,12 +284,12 @@ impl<'a> Compiler<'a> {
         });
     }
 
-    fn write_link(&mut self, offset: u32) {
+    fn write_link(&mut self, offset: u32, length: u32) {
         self.emit("payload", |wire| {
             wire.number(5, FIRST);
             wire.number(2, base_number(Base::Link));
             wire.number(3, offset);
-            wire.number(4, 6);
+            wire.number(4, length);
             wire.number(6, 0); // no checksum covers a link-layer address
             wire.number(7, 0);
             wire.number(8, 0);

@@ -99,6 +99,8 @@ pub enum Target {
     CtOriginalZone,
     /// `ether daddr`
     EtherDestination,
+    /// `@ll,16,32`: the last four bytes of `ether daddr`.
+    EtherDestinationEnd,
     /// `ether saddr`
     EtherSource,
     /// `udp sport`. Unlike NAT, it changes this packet only.

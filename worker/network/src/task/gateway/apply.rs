@@ -1,7 +1,7 @@
 //! Creates the namespace, links and routes of a task's gateway.
 
-use super::plan::{Exit, GatewayPlan};
-use super::rules::rules;
+use super::plan::{Exit, GATEWAY_MAC, GatewayPlan};
+use super::rules::{neighbor_rules, rules};
 use crate::error::NetworkError;
 use crate::ipv6_relay::{Ipv6Relay, RelayError};
 use crate::kernel_settings::{has_disabled_ipv6, keep_half_closed_connections, set_router_sysctls};
@@ -10,18 +10,17 @@ use crate::netns_paths::NetnsPaths;
 use crate::overlay::{alias, disable_bridge_netfilter};
 use crate::rules::TableSync;
 use ipnet::IpNet;
+use nix::errno::Errno;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use weft_kernel::netlink::{
-    AddressOptions, BadName, BridgeSpec, Device, IfName, Mac, Netlink, NetlinkError, Route,
-    RouteFilter, TABLE_MAIN, VethEnd,
+    AddressOptions, BadName, BridgeSpec, Device, IfName, Netlink, NetlinkError, Route, RouteFilter,
+    TABLE_MAIN, VethEnd,
 };
 use weft_kernel::netns::Netns;
 use weft_proto::TaskId;
 use weft_proto::spec::Protocol;
 
-/// Only the task sends to it, so all gateways have the same.
-const GATEWAY_MAC: Mac = Mac([2, 0xfe, 0, 0, 0, 2]);
 /// `RTPROT_BOOT`, which `ip route` does not print: scripts take the last word for the link.
 const UNNAMED_PROTOCOL: u8 = 3;
 
@@ -77,6 +76,12 @@ impl Gateway {
             .sync(&self.netns, rules(plan))
             .await
             .map_err(|cause| NetworkError::Rules { of: owner(self.task), cause })?;
+        // Linux 7.3 lets no rule rewrite a packet in an unprivileged container. All else works there.
+        if let Err(cause) = TableSync::default().sync(&self.netns, neighbor_rules(plan)).await
+            && cause.errno() != Some(Errno::EPERM)
+        {
+            return Err(NetworkError::Rules { of: owner(self.task), cause });
+        }
         keep_half_closed_connections(&self.netns);
         let here = Netlink::open(&self.netns).map_err(|cause| self.failed(cause))?;
         if plan.is_lone {

@@ -9,6 +9,9 @@ use weft_kernel::netlink::Mac;
 /// tasks have the same. The subnet is private, as programs expect, and far from the usual ones.
 pub(crate) const LONE_ADDRESS: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(192, 168, 255, 254), 30);
 
+/// Only the task sends to it, so all gateways have the same.
+pub(super) const GATEWAY_MAC: Mac = Mac([2, 0xfe, 0, 0, 0, 2]);
+
 /// The gateway of a task.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GatewayPlan {
@@ -19,6 +22,8 @@ pub struct GatewayPlan {
     pub(super) is_lone: bool,
     /// The subnets of all the task's links.
     pub(super) subnets: Vec<IpNet>,
+    /// The IPv4 subnets of the network that `ipv4` is on.
+    pub(super) neighbors: Vec<IpNet>,
     /// The addresses of the routing mesh, from which HTTP routers and probes call.
     pub(super) mesh: Vec<Ipv4Net>,
 }
@@ -56,10 +61,11 @@ impl GatewayPlan {
             mac: crate::mac_of(LONE_ADDRESS.addr().into()),
             mtu,
         };
-        let of_links = links.iter().flat_map(|it| it.addresses.iter().chain(&it.other_subnets));
-        let of_lone = ipv4.is_none().then_some(&lone.task);
+        let of_lone = ipv4.is_none().then(|| lone.task.trunc());
+        let first = links.iter().filter(|link| ipv4.is_some_and(|exit| exit.index == link.index));
         Self {
-            subnets: of_links.chain(of_lone).map(IpNet::trunc).collect(),
+            subnets: links.iter().flat_map(subnets_of).chain(of_lone).collect(),
+            neighbors: first.flat_map(subnets_of).filter(|net| net.addr().is_ipv4()).collect(),
             is_lone: ipv4.is_none(),
             ipv4: ipv4.unwrap_or(lone),
             ipv6: external.find_map(|link| exit(link, true)),
@@ -83,6 +89,10 @@ impl GatewayPlan {
             (IpNet::V4(_), Some(_)) | (IpNet::V6(_), _) => None,
         }
     }
+}
+
+fn subnets_of(link: &TaskLink) -> impl Iterator<Item = IpNet> {
+    link.addresses.iter().chain(&link.other_subnets).map(IpNet::trunc)
 }
 
 impl Exit {

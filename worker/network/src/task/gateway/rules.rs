@@ -1,11 +1,11 @@
 //! Builds the nftables rules of a task's gateway: NAT between the task's own address and that of
-//! `ext0`. Pure.
+//! `ext0`, and the way back onto the task's network. Pure.
 
-use super::plan::{Exit, GatewayPlan};
-use crate::EXT0;
+use super::plan::{Exit, GATEWAY_MAC, GatewayPlan};
 use crate::rules::Ruleset;
+use crate::{EXT0, mac_of};
 use ipnet::IpNet;
-use weft_kernel::nft::{Chain, ChainType, Expr, Family, Field, Hook, Table};
+use weft_kernel::nft::{Chain, ChainType, Expr, Family, Field, Hook, Source, Table, Target, Value};
 
 /// The usual priorities of NAT.
 const DESTINATION_NAT: i32 = -100;
@@ -52,6 +52,33 @@ pub(super) fn rules(plan: &GatewayPlan) -> Ruleset {
     rules.chain(
         Chain::base("inp", ChainType::Filter, Hook::Input, 0),
         [vec![INVALID, Expr::drop()]],
+    );
+    rules
+}
+
+/// Passes on to the task's network what the task sends to the gateway for it. A VPN client does that
+/// with `ip rule add from ADDRESS` and a table that has only a default route.
+///
+/// The network admits only frames from the task's own Ethernet address, so the gateway can neither route
+/// them nor use ARP. It readdresses them on its bridge.
+pub(super) fn neighbor_rules(plan: &GatewayPlan) -> Ruleset {
+    let mut rules = Ruleset::new(Table::new(Family::Bridge, "weft_neighbors"));
+    let readdress = |net: &IpNet| {
+        let of_subnet = Source::Value(Value::Mac(mac_of(net.network()).0));
+        let of_packet = Source::Field(Field::Ip4Destination);
+        vec![
+            Expr::is(Field::EtherDestination, Value::Mac(GATEWAY_MAC.0)),
+            Expr::is(Field::EtherSource, Value::Mac(plan.ipv4.mac.0)),
+            Expr::in_network(Field::Ip4Destination, net.network(), net.prefix_len()),
+            Expr::is_not(Field::Ip4Destination, plan.ipv4.router()),
+            // The Ethernet addresses of a network differ only in the IPv4 address that they end with.
+            Expr::Write { target: Target::EtherDestination, source: of_subnet },
+            Expr::Write { target: Target::EtherDestinationEnd, source: of_packet },
+        ]
+    };
+    rules.chain(
+        Chain::base("pre", ChainType::Filter, Hook::Prerouting, 0),
+        plan.neighbors.iter().map(readdress),
     );
     rules
 }
