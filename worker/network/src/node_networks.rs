@@ -153,10 +153,8 @@ pub struct TaskNet {
     pub dns_servers: Vec<IpAddr>,
     /// True for a standalone container: its engine made the namespace, and resolves other names.
     pub standalone: bool,
-    /// True if other tasks may join the namespace, so that no lookup may bypass its routes.
-    pub shared: bool,
     /// True if its programs may set firewall rules in the namespace. It then starts with IPv4 forwarding
-    /// on, as a VPN server does under Docker.
+    /// on, as a VPN server does under Docker, and its lookups take its routes.
     pub own_firewall: bool,
     /// Its router to the outside; `None` if it has a link to the routing mesh itself.
     pub gateway: Option<GatewayPlan>,
@@ -376,7 +374,6 @@ fn task_net(
         links,
         dns_servers: task.spec.options.dns.servers.clone(),
         standalone: task.standalone.is_some(),
-        shared: task.spec.options.shares_network,
         own_firewall: super::task::may_have_firewall(task),
         gateway: None,
     };

@@ -44,7 +44,6 @@ impl VipClient {
                 resolves_external: false,
                 dns_servers: Vec::new(),
                 standalone: false,
-                shared: false,
                 own_firewall: false,
                 gateway: None,
             },

@@ -13,6 +13,7 @@ pub(crate) mod ingress_nodes;
 pub(crate) mod ingress_pool;
 pub(crate) mod ipvs;
 pub(crate) mod keys;
+mod lookups;
 mod lost_connections;
 pub(crate) mod nat;
 pub(crate) mod network_growth;

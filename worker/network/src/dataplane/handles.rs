@@ -122,7 +122,7 @@ async fn apply(
     backend: VipBackend,
 ) -> Result<(), NetworkError> {
     if let Some(resolver) = &mut held.resolver {
-        resolver.update(net, upstreams);
+        resolver.update(net);
     }
     if !held.is_attached(net) {
         held.applied = None;

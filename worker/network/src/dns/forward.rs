@@ -1,5 +1,5 @@
-//! Forwards queries for names outside the cluster to the node's upstream resolvers, from the node's
-//! own namespace. Those of a standalone container go to the resolver of its engine.
+//! Forwards queries for names outside the cluster to the node's upstream resolvers, or to a task's
+//! own. Those of a standalone container go to the resolver of its engine.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -91,11 +91,15 @@ impl Upstreams {
         Self { origin: Origin::Task(netns, on_overlay), ..Self::fixed(servers) }
     }
 
-    /// Sends the queries of a shared namespace along its own routes: to the `servers` that its owner
-    /// names, or else to those of the `node`.
-    pub fn of_shared_network(servers: Vec<IpAddr>, node: &Self, netns: Netns) -> Self {
+    /// Sends the queries of a task along its own routes: to the `servers` that it names, or else to
+    /// those of the `node`.
+    pub fn along_routes(servers: &[IpAddr], node: &Self, netns: Netns, has_ipv6: bool) -> Self {
+        // Compose files name Docker's resolver, which is this one: it would ask itself without end.
+        let servers: Vec<_> =
+            servers.iter().copied().filter(|it| *it != RESOLVER_ADDRESS).collect();
         if servers.is_empty() {
-            return Self { origin: Origin::Tunnel(netns), ..Self::new(node.node.clone()) };
+            let origin = Origin::Tunnel { netns, has_ipv6 };
+            return Self { origin, ..Self::new(node.node.clone()) };
         }
         Self { origin: Origin::Task(netns, servers.clone()), ..Self::fixed(servers) }
     }
@@ -104,12 +108,6 @@ impl Upstreams {
     /// container's other networks and its `--dns`.
     pub fn of_engine(netns: Netns) -> Self {
         Self { origin: Origin::Container(netns), ..Self::fixed([RESOLVER_ADDRESS.into()]) }
-    }
-
-    /// Returns the resolvers currently in use.
-    pub fn servers(&self) -> Vec<IpAddr> {
-        let node = self.node.borrow();
-        node.nameservers.iter().map(SocketAddr::ip).collect()
     }
 
     /// Like [`Upstreams::new`], with custom timeouts.
@@ -131,6 +129,7 @@ impl Upstreams {
         if servers.is_empty() {
             return Err(ForwardError::NoUpstream);
         }
+        let origin = self.origin.towards(&servers);
         let mut waiting = servers.into_iter();
         let mut refusal = None;
         let Timeouts { resend, turn, total } = self.timeouts;
@@ -144,7 +143,7 @@ impl Upstreams {
                 // The last resolver gets all the remaining time.
                 let timeouts = if next.is_some() { turn } else { total };
                 asked.extend(next.map(|server| async move {
-                    let answer = exchange(&self.origin, server, packet, question, resend).await;
+                    let answer = exchange(origin, server, packet, question, resend).await;
                     (server, answer)
                 }));
                 match timeout(timeouts, asked.next()).await {

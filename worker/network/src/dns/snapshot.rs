@@ -1,6 +1,7 @@
 //! Saves the DNS data of all tasks on the node to a file, for the standby resolver. Each network is
 //! stored once, however many tasks it has.
 
+use super::forward::{Forwarding, Upstreams};
 use super::table::{DnsTable, NetworkNames};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashMap};
@@ -11,6 +12,7 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::sync::Arc;
 use weft_kernel::durable;
+use weft_kernel::netns::Netns;
 use weft_proto::TaskId;
 
 const FILE: &str = "names.json";
@@ -36,10 +38,32 @@ pub enum Outside {
     Node,
     /// The task's own resolvers.
     Own(Vec<IpAddr>),
-    /// These resolvers, or the node's if there are none, along the routes of a shared namespace.
-    Shared(Vec<IpAddr>),
+    /// Along the routes and through the firewall of a task that may have its own.
+    Routed {
+        /// The task's own resolvers; if empty, those of the node.
+        servers: Vec<IpAddr>,
+        /// True if the task has a way out by IPv6.
+        has_ipv6: bool,
+    },
     /// The resolver of a standalone container's engine.
     Engine,
+}
+
+impl Outside {
+    /// Returns the forwarding of a task that has these `names` and this namespace.
+    pub fn forwarding(&self, names: &DnsTable, node: &Arc<Upstreams>, netns: &Netns) -> Forwarding {
+        let netns = netns.clone();
+        let upstreams = match self {
+            Outside::Nobody => return Forwarding::Denied,
+            Outside::Node => return Forwarding::To(Arc::clone(node)),
+            Outside::Own(servers) => Upstreams::of_task(servers.clone(), names, netns),
+            Outside::Routed { servers, has_ipv6 } => {
+                Upstreams::along_routes(servers, node, netns, *has_ipv6)
+            }
+            Outside::Engine => Upstreams::of_engine(netns),
+        };
+        Forwarding::To(Arc::new(upstreams))
+    }
 }
 
 #[derive(Serialize, Deserialize)]

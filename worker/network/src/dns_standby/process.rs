@@ -1,10 +1,7 @@
 //! The standby process, which serves DNS while the daemon is down.
 
 use super::SOCKET;
-use crate::dns::{
-    DnsServer, Forwarding, NodeResolvers, Outside, Sockets, TaskNames, Upstreams, bind_in,
-    load_names,
-};
+use crate::dns::{DnsServer, NodeResolvers, Sockets, TaskNames, Upstreams, bind_in, load_names};
 use crate::netns_paths::NetnsPaths;
 use std::os::fd::AsFd;
 use std::path::Path;
@@ -74,19 +71,9 @@ fn start_resolvers(dir: &Path, run_dir: &Path) -> io::Result<Vec<DnsServer>> {
         .into_iter()
         .filter_map(|(task, sockets)| {
             let TaskNames { table, outside } = names.remove(&task)?;
-            let netns = || Netns::open(NetnsPaths::below(run_dir).task(task)).ok();
-            let outside = match outside {
-                Outside::Nobody => Forwarding::Denied,
-                Outside::Node => Forwarding::To(Arc::clone(&node)),
-                Outside::Own(servers) => {
-                    Forwarding::To(Arc::new(Upstreams::of_task(servers, &table, netns()?)))
-                }
-                Outside::Shared(servers) => {
-                    Forwarding::To(Arc::new(Upstreams::of_shared_network(servers, &node, netns()?)))
-                }
-                Outside::Engine => Forwarding::To(Arc::new(Upstreams::of_engine(netns()?))),
-            };
-            DnsServer::start(sockets, table, outside).ok()
+            let netns = Netns::open(NetnsPaths::below(run_dir).task(task)).ok()?;
+            let forwarding = outside.forwarding(&table, &node, &netns);
+            DnsServer::start(sockets, table, forwarding).ok()
         })
         .collect())
 }

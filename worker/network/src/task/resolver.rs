@@ -1,9 +1,9 @@
 //! Runs the DNS resolver of a task.
 
+use super::gateway::GatewayPlan;
 use crate::dns::{DnsServer, DnsTable, Forwarding, Outside, TaskNames, Upstreams, bind_in};
 use crate::error::NetworkError;
 use crate::node_networks::TaskNet;
-use std::net::IpAddr;
 use std::sync::Arc;
 use weft_kernel::netns::Netns;
 
@@ -13,11 +13,10 @@ pub struct Resolver {
     server: DnsServer,
     names: Arc<DnsTable>,
     resolves_external: bool,
-    /// The task's custom upstream resolvers, which never change; `None` for those of the node.
-    own: Option<Arc<Upstreams>>,
-    standalone: bool,
-    /// The resolvers that the task names, if other tasks may join its namespace.
-    shared: Option<Vec<IpAddr>>,
+    /// Where it resolves external names while it may, which never changes.
+    outside: Outside,
+    /// How it forwards them there.
+    forwarding: Forwarding,
 }
 
 impl Resolver {
@@ -35,56 +34,48 @@ impl Resolver {
         let sockets =
             bind_in(netns).map_err(|cause| NetworkError::ResolverSockets { of: of(), cause })?;
         let names = Arc::clone(&net.services.names);
-        let own = (!net.dns_servers.is_empty())
-            .then(|| Arc::new(Upstreams::of_task(net.dns_servers.clone(), &names, netns.clone())));
-        let shared = net.shared.then(|| net.dns_servers.clone());
-        let inside =
-            |servers| Arc::new(Upstreams::of_shared_network(servers, upstreams, netns.clone()));
-        let own = shared.clone().map(inside).or(own);
-        let engine = || Arc::new(Upstreams::of_engine(netns.clone()));
-        let own = net.standalone.then(engine).or(own);
-        let to = own.as_ref().unwrap_or(upstreams);
-        let server = DnsServer::start(sockets, names, forwarding(net, to))
+        let outside = outside(net);
+        let forwarding = outside.forwarding(&names, upstreams, netns);
+        let server = DnsServer::start(sockets, Arc::clone(&names), permitted(net, &forwarding))
             .map_err(|cause| NetworkError::Resolver { of: of(), cause })?;
-        Ok(Self {
-            server,
-            names: Arc::clone(&net.services.names),
-            resolves_external: net.resolves_external,
-            own,
-            standalone: net.standalone,
-            shared,
-        })
+        Ok(Self { server, names, resolves_external: net.resolves_external, outside, forwarding })
     }
 
     /// Replaces the names and the forwarding.
-    pub fn update(&mut self, net: &TaskNet, upstreams: &Arc<Upstreams>) {
+    pub fn update(&mut self, net: &TaskNet) {
         // Comparing the contents would take every task as long as building them took once.
         let same = Arc::ptr_eq(&self.names, &net.services.names);
         if same && self.resolves_external == net.resolves_external {
             return;
         }
         let names = Arc::clone(&net.services.names);
-        let to = self.own.as_ref().unwrap_or(upstreams);
-        self.server.handle().update(names, forwarding(net, to));
+        self.server.handle().update(names, permitted(net, &self.forwarding));
         self.names = Arc::clone(&net.services.names);
         self.resolves_external = net.resolves_external;
     }
 
     /// Returns a snapshot of its DNS data.
     pub fn names(&self) -> TaskNames {
-        let outside = match &self.own {
-            _ if self.standalone => Outside::Engine,
-            _ if !self.resolves_external => Outside::Nobody,
-            Some(own) => {
-                self.shared.clone().map_or_else(|| Outside::Own(own.servers()), Outside::Shared)
-            }
-            None => Outside::Node,
-        };
+        let outside = if self.resolves_external { self.outside.clone() } else { Outside::Nobody };
         let table = Arc::clone(&self.names);
         TaskNames { table, outside }
     }
 }
 
-fn forwarding(net: &TaskNet, upstreams: &Arc<Upstreams>) -> Forwarding {
-    if net.resolves_external { Forwarding::To(Arc::clone(upstreams)) } else { Forwarding::Denied }
+fn outside(net: &TaskNet) -> Outside {
+    let servers = net.dns_servers.clone();
+    if net.standalone {
+        Outside::Engine
+    } else if net.own_firewall {
+        let has_ipv6 = net.gateway.as_ref().is_some_and(GatewayPlan::has_ipv6);
+        Outside::Routed { servers, has_ipv6 }
+    } else if servers.is_empty() {
+        Outside::Node
+    } else {
+        Outside::Own(servers)
+    }
+}
+
+fn permitted(net: &TaskNet, forwarding: &Forwarding) -> Forwarding {
+    if net.resolves_external { forwarding.clone() } else { Forwarding::Denied }
 }

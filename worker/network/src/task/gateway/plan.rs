@@ -71,6 +71,11 @@ impl GatewayPlan {
         [self.ipv4].into_iter().chain(self.ipv6)
     }
 
+    /// Checks whether the task has a way out by IPv6.
+    pub(crate) fn has_ipv6(&self) -> bool {
+        self.ipv6.is_some()
+    }
+
     /// Checks whether the gateway is on a link.
     pub(crate) fn is_on(&self, link: &TaskLink) -> bool {
         self.exits().any(|exit| exit.index == link.index)
