@@ -4,11 +4,9 @@ use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener, UdpSocket};
 use std::os::fd::{AsFd, OwnedFd};
 use std::{io, thread};
 
-use nix::ifaddrs::getifaddrs;
-use nix::net::if_::InterfaceFlags;
 use nix::sched::{CloneFlags, setns};
 
-use rustix::net::sockopt::{set_socket_reuseaddr, set_socket_reuseport};
+use rustix::net::sockopt::{set_ip_freebind, set_socket_reuseaddr, set_socket_reuseport};
 use rustix::net::{AddressFamily, SocketFlags, SocketType, socket_with};
 
 use super::{RESOLVER_ADDRESS, RESOLVER_PORT};
@@ -51,19 +49,7 @@ pub enum BindError {
         #[source]
         source: io::Error,
     },
-    /// The namespace's interfaces could not be listed.
-    #[error("failed to read the interfaces of the task's network namespace")]
-    ReadInterfaces {
-        /// The cause.
-        #[source]
-        source: io::Error,
-    },
-    /// Called too early: see [`bind_in`].
-    #[error(
-        "loopback is down in the task's network namespace; set it up before binding the resolver"
-    )]
-    LoopbackDown,
-    /// Another socket in the namespace has the address, or it does not exist there.
+    /// Another socket in the namespace has the address.
     #[error("failed to bind the resolver's {protocol} socket to {address}")]
     Bind {
         /// "udp" or "tcp".
@@ -82,9 +68,9 @@ pub enum BindError {
 /// Binds [`RESOLVER_ADDRESS`]:[`RESOLVER_PORT`] inside the network namespace `netns` (an open
 /// `/proc/<pid>/ns/net` or `/run/netns/<name>`). Blocks for a few system calls.
 ///
-/// Loopback must be up there. In a namespace without any local route Linux treats every address as
-/// a broadcast address: the bind succeeds, but the socket never gets a source address, so responses
-/// come from 127.0.0.1 and connected clients drop them.
+/// Loopback must have been up there once, as it has in every task's namespace: before that, Linux treats
+/// every address as a broadcast address, and responses would come from 127.0.0.1. If the task has set it
+/// down since, the sockets work again when it is up.
 pub fn bind_in(netns: impl AsFd) -> Result<Sockets, BindError> {
     let netns = netns
         .as_fd()
@@ -101,12 +87,6 @@ pub fn bind_in(netns: impl AsFd) -> Result<Sockets, BindError> {
 fn enter_and_bind(netns: &OwnedFd) -> Result<Sockets, BindError> {
     setns(netns, CloneFlags::CLONE_NEWNET)
         .map_err(|errno| BindError::EnterNamespace { source: errno.into() })?;
-    let mut interfaces =
-        getifaddrs().map_err(|errno| BindError::ReadInterfaces { source: errno.into() })?;
-    let up = InterfaceFlags::IFF_UP | InterfaceFlags::IFF_LOOPBACK;
-    if !interfaces.any(|interface| interface.flags.contains(up)) {
-        return Err(BindError::LoopbackDown);
-    }
     bind(RESOLVER_ADDRESS, RESOLVER_PORT)
 }
 
@@ -139,6 +119,8 @@ fn bound(address: SocketAddr, kind: SocketType) -> io::Result<OwnedFd> {
     // A restarted agent need not wait for old connections.
     set_socket_reuseaddr(&socket, kind == SocketType::STREAM)?;
     set_socket_reuseport(&socket, true)?;
+    // A task may have removed the address of its loopback for now.
+    set_ip_freebind(&socket, true)?;
     rustix::net::bind(&socket, &address)?;
     Ok(socket)
 }

@@ -95,11 +95,19 @@ async fn two_namespaces_have_each_their_own_resolver_and_the_host_has_none() {
     assert!(here.recv(&mut [0; 1]).is_err(), "refused: nobody listens in the host's namespace");
 }
 
-/// Linux would let us bind, and the answers would come from the wrong address.
-#[test]
-fn a_namespace_whose_loopback_is_down_is_refused() {
-    let namespace = Namespace::with_loopback_down();
-    assert!(bind_in(&namespace.0).unwrap_err().to_string().contains("loopback is down"));
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_resolver_that_starts_while_loopback_is_down_answers_once_it_is_up() {
+    for change in ["link set lo down", "address flush dev lo\nlink set lo down"] {
+        let namespace = Namespace::new();
+        namespace.run(move || run_with_input("ip", &["-batch", "-"], &format!("{change}\n")));
+        let sockets = bind_in(&namespace.0).unwrap();
+        let _server = DnsServer::start(sockets, table(), Forwarding::Denied).unwrap();
+        namespace.run(|| run_with_input("ip", &["link", "set", "lo", "up"], ""));
+        for args in ["+short web A", "+short +tcp web A"] {
+            let answer = namespace.run(move || dig(resolver(RESOLVER_PORT), args));
+            assert_eq!(answer, "10.0.1.2\n", "{change}, {args}");
+        }
+    }
 }
 
 #[test]
