@@ -5,8 +5,15 @@ use crate::networks::{DEFAULT, Network, isolated_key};
 use crate::scope::Scope;
 use crate::shared_network::names_owner;
 use crate::yaml::Content;
+use std::cmp::Reverse;
 use std::net::IpAddr;
 use weft_proto::{DnsName, wire};
+
+/// Keys that order the networks of a service, the strongest first.
+const PRIORITIES: [&str; 2] = ["gw_priority", "priority"];
+
+/// The driver option that does what `interface_name` does.
+const INTERFACE_OPTION: &str = "com.docker.network.endpoint.ifname";
 
 /// Reads the networks of service `name` into its spec.
 pub(crate) fn read(
@@ -42,7 +49,11 @@ pub(crate) fn read(
     let names = own_names(fields, name, scope);
     let entries: Vec<(&str, Field<'_>, bool)> = match field {
         Some(field) if matches!(field.node.content, Content::Map(_)) => {
-            field.named_fields().into_iter().map(|entry| (entry.name, entry, true)).collect()
+            let mut entries = field.named_fields();
+            // The first network is `eth0`, and has the default route. Equal ones keep their order.
+            entries
+                .sort_by_cached_key(|entry| Reverse(PRIORITIES.map(|key| priority(*entry, key))));
+            entries.into_iter().map(|entry| (entry.name, entry, true)).collect()
         }
         Some(field) => {
             field.items().into_iter().filter_map(|item| Some((item.text()?, item, false))).collect()
@@ -136,15 +147,29 @@ fn options(entry: Field<'_>, dnsrr: bool, attachment: &mut wire::NetworkAttachme
     if let Some(field) = fields.get("ipv6_address") {
         field.hint("IPv6 addresses are allocated by the cluster, so this one is ignored");
     }
-    fields.skip(&[
-        "driver_opts",
-        "gw_priority",
-        "interface_name",
-        "link_local_ips",
-        "mac_address",
-        "priority",
-    ]);
+    let option = entry.node.get("driver_opts").and_then(|options| options.get(INTERFACE_OPTION));
+    let option = option.map(|node| Field::new(INTERFACE_OPTION, node, entry.report));
+    for field in fields.get("interface_name").into_iter().chain(option) {
+        field.hint(format!(
+            "{} is ignored: links are named eth0, eth1 and so on, in the order of the networks",
+            field.name
+        ));
+    }
+    fields.skip(&PRIORITIES);
+    fields.skip(&["driver_opts", "link_local_ips", "mac_address"]);
     fields.finish();
+}
+
+/// Reads one of the [`PRIORITIES`] of a network; 0 by default, as in Compose.
+fn priority(entry: Field<'_>, key: &'static str) -> i64 {
+    let Some(node) = entry.node.get(key).filter(|node| node.content != Content::Null) else {
+        return 0;
+    };
+    let number = node.text().and_then(|text| text.trim().parse().ok());
+    if number.is_none() {
+        Field::new(key, node, entry.report).hint(format!("{key} is ignored: expected an integer"));
+    }
+    number.unwrap_or_default()
 }
 
 /// Reads `network_mode`, and returns true if the tasks use the host network.

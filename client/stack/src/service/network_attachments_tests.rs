@@ -57,3 +57,30 @@ fn the_host_network_is_accepted_in_compose_and_swarm_syntax() {
     let error = service("network_mode: host\nnetworks: [default]").unwrap_err();
     assert!(error.contains("mutually exclusive"), "{error}");
 }
+
+#[test]
+fn priorities_decide_which_network_is_first() {
+    let order = |networks: &str| {
+        let file = format!(
+            "services: {{web: {{image: a, networks: {{{networks}}}}}}}\n\
+             networks: {{a: null, b: null, c: null}}"
+        );
+        let task = stack(&file).unwrap().services.remove(0).spec.task.unwrap();
+        String::from_iter(task.networks.iter().map(|it| it.network_id.replace("shop_", "")))
+    };
+    assert_eq!(order("c: null, a: {}, b: null"), "cab");
+    assert_eq!(order("a: {priority: -1}, b: null, c: {priority: 10}"), "cba");
+    assert_eq!(order("a: null, b: {priority: 1000}, c: {gw_priority: 1}"), "cba");
+}
+
+#[test]
+fn ignored_options_of_a_network_get_a_hint() {
+    for (option, hint) in [
+        ("interface_name: wan", "interface_name is ignored"),
+        ("driver_opts: {com.docker.network.endpoint.ifname: wan}", "ifname is ignored"),
+        ("priority: high", "priority is ignored"),
+    ] {
+        let (_, hints) = service(&format!("networks: {{default: {{{option}}}}}")).unwrap();
+        assert!(hints.iter().any(|it| it.contains(hint)), "{hints:?}");
+    }
+}
