@@ -90,6 +90,7 @@ mod tests {
             dialect: None,
             failure_action: None,
             states_replicas: false,
+            orders_networks: false,
             monitor: None,
             build: None,
             gaps: Vec::new(),

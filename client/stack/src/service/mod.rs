@@ -55,6 +55,8 @@ pub struct Service {
     pub gpus_as_generic: Option<wire::GenericResource>,
     /// The file sets its number of replicas.
     pub states_replicas: bool,
+    /// The file gives one of its networks a priority.
+    pub orders_networks: bool,
     /// The `failure_action` that its `update_config` states.
     pub failure_action: Option<FailureAction>,
     /// The `monitor` that its `update_config` states.
@@ -175,6 +177,7 @@ pub(crate) fn read(entry: Field<'_>, scope: &Scope<'_>) -> Option<Service> {
         after: after.unwrap_or_default(),
         awaited,
         states_replicas: stated.replicas,
+        orders_networks: network_attachments::has_priorities(entry),
         failure_action: stated.failure_action,
         monitor: stated.monitor,
         dialect,

@@ -4,7 +4,7 @@ use crate::field::{Field, Fields, nearest};
 use crate::networks::{DEFAULT, Network, isolated_key};
 use crate::scope::Scope;
 use crate::shared_network::names_owner;
-use crate::yaml::Content;
+use crate::yaml::{Content, Node};
 use std::cmp::Reverse;
 use std::net::IpAddr;
 use weft_proto::{DnsName, wire};
@@ -158,6 +158,12 @@ fn options(entry: Field<'_>, dnsrr: bool, attachment: &mut wire::NetworkAttachme
     fields.skip(&PRIORITIES);
     fields.skip(&["driver_opts", "link_local_ips", "mac_address"]);
     fields.finish();
+}
+
+/// Checks whether a service gives one of its networks a priority.
+pub(crate) fn has_priorities(service: Field<'_>) -> bool {
+    let mut networks = service.node.get("networks").into_iter().flat_map(Node::entries);
+    networks.any(|network| PRIORITIES.iter().any(|key| network.value.get(key).is_some()))
 }
 
 /// Reads one of the [`PRIORITIES`] of a network; 0 by default, as in Compose.
