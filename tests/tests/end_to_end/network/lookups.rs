@@ -8,6 +8,9 @@ use weft_tests::Cluster;
 
 const SERVER: &str = include_str!("tell_source.py");
 
+/// In the directory of the node.
+const RESOLV_CONF: &str = "etc/resolv.conf";
+
 /// A DNS server that tells each client its address.
 struct Server(Child);
 
@@ -61,11 +64,12 @@ impl<'a> Vpn<'a> {
     }
 }
 
-/// Gives the node a `resolv.conf` of its own, and returns the function that names its resolvers.
-fn own_resolvers(cluster: &Cluster) -> anyhow::Result<impl Fn(&[&str]) -> anyhow::Result<()>> {
+/// Starts one node that has a `resolv.conf` of its own.
+fn start(name: &str) -> anyhow::Result<Cluster> {
+    let cluster = Cluster::start(name, 1, 0)?;
     let node = cluster.first_manager();
     let dir = node.dir().join("etc");
-    let file = dir.join("resolv.conf");
+    let file = node.dir().join(RESOLV_CONF);
     node.stop_daemon()?;
     // This gives the node a mount namespace, so that the next mount is only its own.
     node.mount_private(&dir, &dir)?;
@@ -73,22 +77,24 @@ fn own_resolvers(cluster: &Cluster) -> anyhow::Result<impl Fn(&[&str]) -> anyhow
     node.sh_ok(&["mount", "--bind", &file.display().to_string(), "/etc/resolv.conf"])?;
     node.start_daemon()?;
     node.wait_ready(cluster.timeout())?;
-    Ok(move |servers: &[&str]| -> anyhow::Result<()> {
-        let lines = servers.iter().map(|server| ["nameserver ", server, "\n"].concat());
-        fs::write(&file, String::from_iter(lines))?;
-        cluster.restart(node)
-    })
+    Ok(cluster)
+}
+
+fn set_resolvers(cluster: &Cluster, servers: &[&str]) -> anyhow::Result<()> {
+    let node = cluster.first_manager();
+    let lines = servers.iter().flat_map(|server| ["nameserver ", *server, "\n"]);
+    fs::write(node.dir().join(RESOLV_CONF), String::from_iter(lines))?;
+    cluster.restart(node)
 }
 
 #[test]
 fn lookups_of_a_vpn_client_without_a_joiner_take_its_tunnel_or_fail() -> anyhow::Result<()> {
-    let cluster = Cluster::start("dnsleak", 1, 0)?;
+    let cluster = start("dnsleak")?;
     let (node, outside) = (cluster.first_manager(), cluster.rig.host("resolver")?);
     let (ipv4, ipv6) = (outside.addr().to_string(), outside.addr6().to_string());
     let server = Server::start(&outside, &[], &ipv4)?;
     let _second = Server::start(&outside, &[], &ipv6)?;
-    let set_resolvers = own_resolvers(&cluster)?;
-    set_resolvers(&[&ipv4, &ipv6])?;
+    set_resolvers(&cluster, &[&ipv4, &ipv6])?;
 
     for (n, options) in [(1, String::new()), (2, format!("--dns {ipv4}"))] {
         let vpn = Vpn::create(&cluster, &format!("vpn{n}"), &options)?;
@@ -117,9 +123,8 @@ fn lookups_of_a_vpn_client_without_a_joiner_take_its_tunnel_or_fail() -> anyhow:
 
 #[test]
 fn a_task_with_net_admin_resolves_external_names_wherever_the_resolver_is() -> anyhow::Result<()> {
-    let cluster = Cluster::start("dnsreach", 1, 0)?;
+    let cluster = start("dnsreach")?;
     let (node, outside) = (cluster.first_manager(), cluster.rig.host("resolver")?);
-    let set_resolvers = own_resolvers(&cluster)?;
     cluster.command("network create --internal closed", "")?;
     let plain = Vpn::create(&cluster, "plain", "")?;
     let docker = Vpn::create(&cluster, "docker", "--dns 127.0.0.11")?;
@@ -131,7 +136,7 @@ fn a_task_with_net_admin_resolves_external_names_wherever_the_resolver_is() -> a
         (&outside, outside.addr6().to_string(), node.addr6().to_string()),
     ] {
         let _server = Server::start(host, &[], &address)?;
-        set_resolvers(&[&address])?;
+        set_resolvers(&cluster, &[&address])?;
         plain.asks_from(&source)?;
         docker.asks_from(&source)?;
         assert_eq!(closed.source().unwrap_or_default(), "", "through {address}");
