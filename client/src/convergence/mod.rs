@@ -1,12 +1,15 @@
 //! Waits for the outcome of a change, by the same rules for the command line and the console.
 
+mod down_nodes;
 pub mod drain;
 mod drain_dns;
+mod intent;
 pub mod removal;
 pub mod secret_or_config;
 pub mod service;
 
 use crate::{Client, Control, RequestError, release};
+pub use intent::Intent;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};

@@ -1,8 +1,9 @@
 //! Waits until the tasks of a removed service have stopped.
 
+use crate::convergence::down_nodes::UnreachedTasks;
 use crate::convergence::{Observer, poll_interval, tolerate};
 use crate::{Client, Control};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use tokio::time::{Instant, sleep};
 use weft_deploy::progress::Progress;
 use weft_proto::object::{Node, NodeState, Service};
@@ -20,9 +21,12 @@ pub async fn watch(
         match remaining_tasks(client, service, nodes).await {
             Ok(RemainingTasks { surplus, lost }) => {
                 let progress = Progress { surplus, ..Progress::default() };
-                observer.show(&progress);
+                observer.show(&lost.as_stopping(&progress));
                 if progress.is_complete() {
-                    return Ok(lost_note(&lost));
+                    let note = format!(
+                        "tasks on nodes that are down will stop when the nodes are back: {lost}"
+                    );
+                    return Ok((!lost.is_empty()).then_some(note));
                 }
             }
             Err(error) => tolerate(error, observer)?,
@@ -36,8 +40,8 @@ pub async fn watch(
 struct RemainingTasks {
     /// Number on nodes that are up.
     surplus: usize,
-    /// Names of the others, by node.
-    lost: BTreeMap<String, Vec<String>>,
+    /// The others.
+    lost: UnreachedTasks,
 }
 
 /// Fetches the tasks that have not stopped. Those of a removed service can only be listed by node.
@@ -52,10 +56,8 @@ async fn remaining_tasks(
         let responses = |node: &Node| node.status.state != NodeState::Down && !node.is_away();
         match node.filter(|node| !responses(node)) {
             Some(node) => {
-                let name = |slot| format!("{}.{slot}", service.spec.name);
-                let names: Vec<String> = slots.iter().map(name).collect();
-                if !names.is_empty() {
-                    remaining.lost.insert(node.description.hostname, names);
+                for slot in slots {
+                    remaining.lost.add(&node, format!("{}.{slot}", service.spec.name));
                 }
             }
             None => remaining.surplus += slots.len(),
@@ -89,33 +91,9 @@ async fn stopping_slots(
     Ok((slots, nodes?.into_iter().find(|found| found.id == node)))
 }
 
-/// Formats the tasks that will stop when their nodes return.
-fn lost_note(lost: &BTreeMap<String, Vec<String>>) -> Option<String> {
-    let one = |(node, tasks): (&String, &Vec<String>)| format!("{} on {node}", tasks.join(", "));
-    let tasks: Vec<String> = lost.iter().map(one).collect();
-    (!tasks.is_empty()).then(|| {
-        let tasks = tasks.join("; ");
-        format!("tasks on nodes that are down will stop when the nodes are back: {tasks}")
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn tasks_on_down_nodes_are_listed_by_node() {
-        let lost = |all: &[(&str, &[&str])]| {
-            let one = |(node, tasks): &(&str, &[&str])| {
-                let tasks = tasks.iter().map(|task| (*task).to_owned());
-                ((*node).to_owned(), tasks.collect())
-            };
-            lost_note(&all.iter().map(one).collect())
-        };
-        assert_eq!(lost(&[]), None);
-        let several = lost(&[("n4", &["web.1", "web.2"]), ("n5", &["web.3"])]).unwrap();
-        assert!(several.ends_with("back: web.1, web.2 on n4; web.3 on n5"), "{several}");
-    }
 
     #[tokio::test]
     async fn a_task_that_the_user_may_not_see_has_not_stopped() {

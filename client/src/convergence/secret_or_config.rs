@@ -2,6 +2,7 @@
 
 use crate::convergence::{Observer, services, tasks_and_nodes, tolerate};
 use crate::{Client, Control, RequestError};
+use anyhow::ensure;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -82,9 +83,15 @@ async fn remaining(client: &Client, updated: &SecretOrConfig) -> anyhow::Result<
     let version = updated.current();
     // First, so that the services are at least as new as the end of the rollout.
     let stored = listing(client, updated.kind, id.as_str()).await?;
-    let is_rolling_out = SecretOrConfig::try_from(stored.material.unwrap_or_default())?
-        .rollouts
-        .contains_key(&version);
+    let now = SecretOrConfig::try_from(stored.material.unwrap_or_default())?;
+    ensure!(
+        now.current() <= version,
+        "this change of {} {} was superseded by a later one: version {version} -> {}",
+        updated.kind,
+        updated.spec.name,
+        now.current()
+    );
+    let is_rolling_out = now.rollouts.contains_key(&version);
     let in_use = stored.in_use.into_iter();
     let older: BTreeSet<String> =
         in_use.filter(|used| used.version < version).flat_map(|used| used.services).collect();
@@ -156,6 +163,9 @@ pub fn listed(names: &[String]) -> String {
 
 /// Waits until each service has the last version, or has failed to get it. `last` says which, and
 /// `progressed` is set for a [timeout](super::timeout).
+///
+/// # Errors
+/// A later change has replaced the data.
 pub async fn watch(
     client: &Client,
     updated: &SecretOrConfig,
@@ -221,6 +231,20 @@ mod tests {
         assert_eq!(standing(&web, password.id, 2, true), Some(Standing::Updating));
         web.stopped = true;
         assert_eq!(standing(&web, password.id, 2, true), Some(Standing::Done));
+    }
+
+    #[tokio::test]
+    async fn data_that_a_later_change_has_replaced_is_no_success() {
+        let material = Some((&secret(1, 3)).into());
+        let materials = vec![wire::MaterialListing { material, ..Default::default() }];
+        let listed = wire::ListMaterialsResponse { materials, ..Default::default() };
+        let fake = crate::fake::FakeCluster::default()
+            .returns("ListSecrets", &listed)
+            .returns("ListServices", &wire::ListServicesResponse::default());
+        let client = Client::new(fake.channel());
+        assert!(remaining(&client, &secret(1, 3)).await.is_ok());
+        let error = remaining(&client, &secret(1, 2)).await.unwrap_err().to_string();
+        assert!(error.ends_with("superseded by a later one: version 2 -> 3"), "{error}");
     }
 
     #[test]

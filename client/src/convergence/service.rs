@@ -1,7 +1,8 @@
 //! Waits until a service has converged.
 
+use crate::convergence::down_nodes::UnreachedTasks;
 use crate::convergence::{
-    Observer, last_output, poll_interval, services, tasks_and_nodes, tolerate,
+    Intent, Observer, last_output, poll_interval, services, tasks_and_nodes, tolerate,
 };
 use crate::{Client, Control, RequestError, release};
 use anyhow::bail;
@@ -26,10 +27,12 @@ const STABLE_FOR: Duration = Duration::from_secs(1);
 /// `progressed` is set for a [timeout](super::timeout).
 ///
 /// # Errors
-/// The service cannot converge.
+/// The service cannot converge, a later change has undone the `intent`, or tasks that were to stop may
+/// still run.
 pub async fn watch(
     client: &Client,
     service: &Service,
+    intent: &Intent,
     mut goal: Goal,
     observer: &mut impl Observer,
     last: &mut Progress,
@@ -49,10 +52,10 @@ pub async fn watch(
                 goal.wanted = now.wanted;
                 *last = progress::evaluate(&now.service, &now.tasks, &goal);
                 if last.is_complete() && !last.awaits_schedule {
-                    last.warnings.extend(now.nodes.warnings);
+                    last.warnings.extend_from_slice(&now.nodes.warnings);
                 }
                 if last.is_complete() && !last.is_job {
-                    last.unprogrammed = now.nodes.behind_hostnames;
+                    last.unprogrammed.clone_from(&now.nodes.behind_hostnames);
                     if !now.nodes.failure.is_empty() {
                         bail!("service {name} cannot converge: {}", now.nodes.failure);
                     }
@@ -63,7 +66,11 @@ pub async fn watch(
                     most_done = most_done.max(last.done.len());
                     progressed.store(true, Ordering::Relaxed);
                 }
-                observer.show(last);
+                if progress::slots(&now.service) == Some(0) {
+                    observer.show(&now.unreached.as_stopping(last));
+                } else {
+                    observer.show(last);
+                }
                 if let Some(reason) = &last.failure {
                     let advice = progress::advice(&now.service, &now.tasks, &goal);
                     let output = last_output(client, &last_ended(&now.tasks, goal.since)).await;
@@ -75,13 +82,13 @@ pub async fn watch(
                     last.warnings.push(format!(
                         "{name} runs, but its update is paused: \"weft service inspect {name}\" shows why"
                     ));
-                    return Ok(());
+                    return conclude(service, intent, &now, last);
                 }
                 if is_held && all_run && !last.done.is_empty() {
                     last.warnings.push(format!(
                         "{name} has a canary: its other tasks wait for \"weft stack promote\""
                     ));
-                    return Ok(());
+                    return conclude(service, intent, &now, last);
                 }
                 watched.retain(|task, _| last.unproven.contains_key(task));
                 for (task, started) in &last.unproven {
@@ -91,16 +98,64 @@ pub async fn watch(
                 }
                 let stays = watched.values().all(|at| at.elapsed() >= STABLE_FOR);
                 if stays && last.is_converged() {
-                    return Ok(());
+                    return conclude(service, intent, &now, last);
                 }
             }
             // This manager's replica lags behind the one that created the service.
-            Err(error) if !seen && error.downcast_ref().is_some_and(RequestError::is_not_found) => {
-            }
+            Err(error) if !seen && is_not_found(&error) => {}
+            Err(error) if is_not_found(&error) => bail!("service {name} was removed meanwhile"),
             Err(error) => tolerate(error, observer)?,
         }
         sleep(poll_interval(begun)).await;
     }
+}
+
+fn is_not_found(error: &anyhow::Error) -> bool {
+    error.downcast_ref().is_some_and(RequestError::is_not_found)
+}
+
+/// Decides whether a service with nothing left to wait for does what was asked. `changed` is how the
+/// command has left it.
+fn conclude(
+    changed: &Service,
+    intent: &Intent,
+    now: &ServiceState,
+    last: &mut Progress,
+) -> anyhow::Result<()> {
+    let (name, unreached) = (&changed.spec.name, &now.unreached);
+    if let Some(later) = intent.superseded_by(changed, &now.service) {
+        bail!("this change of service {name} was superseded by a later one: {later}");
+    }
+    if unreached.is_empty() {
+        return Ok(());
+    }
+    if intent.ends_tasks(changed) {
+        bail!(
+            "service {name} starts no more tasks, but those on nodes that are down may still run \
+             until the nodes are back: {unreached}; if a machine is off for good, remove it with \
+             \"weft node rm\""
+        );
+    }
+    last.warnings.push(format!(
+        "old tasks on nodes that are down may still run until the nodes are back: {unreached}"
+    ));
+    Ok(())
+}
+
+/// Finds the tasks on nodes that are down which would otherwise be stopped or replaced.
+fn unreached_tasks(service: &Service, tasks: &[Task], nodes: &[Node]) -> UnreachedTasks {
+    let wants_none = progress::slots(service) == Some(0);
+    let mut unreached = UnreachedTasks::default();
+    for node in nodes.iter().filter(|node| node.status.state == NodeState::Down) {
+        let alive = tasks
+            .iter()
+            .filter(|task| task.node == Some(node.id) && !task.status.state.is_terminal());
+        for task in alive.filter(|task| wants_none || !service.spec.task.keeps_tasks_of(&task.spec))
+        {
+            unreached.add(node, task.name());
+        }
+    }
+    unreached
 }
 
 /// Returns the ID of the newest task that has ended by itself; empty if there is none.
@@ -131,7 +186,9 @@ async fn is_canary(client: &Client, service: &Service) -> bool {
 struct ServiceState {
     /// Never older than the last known version.
     service: Service,
+    /// Without those on nodes that are not waited for.
     tasks: Vec<Task>,
+    unreached: UnreachedTasks,
     /// Number of tasks needed.
     wanted: u32,
     /// How far the nodes are with the current tasks.
@@ -145,6 +202,7 @@ async fn state(client: &Client, known: &Service) -> anyhow::Result<ServiceState>
     let client = &client.continued();
     let (mut tasks, nodes) = tasks_and_nodes(client, id).await?;
     let service = if listed.meta.version < known.meta.version { known.clone() } else { listed };
+    let unreached = unreached_tasks(&service, &tasks, &nodes);
     let is_left_out =
         |node: &&Node| node.status.state == NodeState::Down || progress::leaves_out(&service, node);
     let left_out: BTreeSet<NodeId> = nodes.iter().filter(is_left_out).map(|node| node.id).collect();
@@ -154,6 +212,7 @@ async fn state(client: &Client, known: &Service) -> anyhow::Result<ServiceState>
     let on_nodes = listing.wanted.saturating_sub(nodes.absent_tasks);
     Ok(ServiceState {
         tasks,
+        unreached,
         wanted: progress::slots(&service).unwrap_or(on_nodes),
         nodes,
         service,
@@ -166,3 +225,7 @@ async fn programmed(client: &Client, target: &str) -> anyhow::Result<wire::GetPr
         wire::GetProgrammedRequest { service: target.to_owned(), read: client.read_options() };
     Ok(client.read(&request, Control::get_programmed).await?)
 }
+
+#[cfg(test)]
+#[path = "service_tests.rs"]
+mod tests;

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use weft_client::Client;
-use weft_client::convergence::{self, DEFAULT_TIMEOUT, removal};
+use weft_client::convergence::{self, DEFAULT_TIMEOUT, Intent, removal};
 use weft_deploy::progress::{Goal, Progress};
 use weft_proto::NodeId;
 use weft_proto::object::Service;
@@ -75,18 +75,19 @@ impl WaitArgs {
 /// Waits until the service has converged.
 ///
 /// # Errors
-/// The service cannot converge, the wait timed out, or the user interrupted it. The service stays
-/// as it is in all cases.
+/// The service cannot converge or does not do what was asked, the wait timed out, or the user
+/// interrupted it. The service stays as it is in all cases.
 pub(crate) async fn converge(
     context: &CliContext,
     client: &Client,
     args: &WaitArgs,
     service: &Service,
+    intent: &Intent,
 ) -> anyhow::Result<()> {
     if args.detach || service.awaits_first_run() {
         return Ok(());
     }
-    reach(context, client, args, service, Goal::of(service)).await
+    reach(context, client, args, service, intent, Goal::of(service)).await
 }
 
 /// The same after a forced update. That starts a run of a scheduled job, which is waited for even if
@@ -99,11 +100,13 @@ pub(crate) async fn converge_forced(
     client: &Client,
     args: &WaitArgs,
     service: &Service,
+    intent: &Intent,
 ) -> anyhow::Result<()> {
     if args.detach {
         return Ok(());
     }
-    reach(context, client, args, service, Goal { started_run: true, ..Goal::of(service) }).await
+    reach(context, client, args, service, intent, Goal { started_run: true, ..Goal::of(service) })
+        .await
 }
 
 async fn reach(
@@ -111,6 +114,7 @@ async fn reach(
     client: &Client,
     args: &WaitArgs,
     service: &Service,
+    intent: &Intent,
     goal: Goal,
 ) -> anyhow::Result<()> {
     let name = &service.spec.name;
@@ -120,6 +124,7 @@ async fn reach(
     let watch = convergence::service::watch(
         client,
         service,
+        intent,
         goal,
         &mut progress_reporter,
         &mut last,

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::sleep;
 use weft_client::convergence::secret_or_config::{self, Remaining};
-use weft_client::convergence::{self, DEFAULT_TIMEOUT, Goal, Observer, Progress, removal};
+use weft_client::convergence::{self, DEFAULT_TIMEOUT, Goal, Intent, Observer, Progress, removal};
 use weft_client::{Client, release};
 use weft_proto::object::{Node, ReleaseState, SecretOrConfig, Service};
 use weft_proto::{NodeId, wire};
@@ -23,6 +23,7 @@ pub(super) enum Outcome {
     Known,
     Service {
         service: Box<wire::Service>,
+        intent: Intent,
         /// The change has started a run, if it is a job.
         is_forced: bool,
     },
@@ -45,8 +46,8 @@ pub(super) enum Outcome {
 }
 
 impl Outcome {
-    pub(super) fn service(service: Option<wire::Service>, is_forced: bool) -> Self {
-        Outcome::Service { service: Box::new(service.unwrap_or_default()), is_forced }
+    pub(super) fn service(service: Option<wire::Service>, intent: Intent, is_forced: bool) -> Self {
+        Outcome::Service { service: Box::new(service.unwrap_or_default()), intent, is_forced }
     }
 
     pub(super) fn data(response: wire::UpdateMaterialResponse) -> Self {
@@ -79,9 +80,9 @@ impl Outcome {
     ) -> Result<()> {
         match self {
             Outcome::Known | Outcome::Release { number: 0, .. } => Ok(()),
-            Outcome::Service { service, is_forced } => {
+            Outcome::Service { service, intent, is_forced } => {
                 let service = Service::try_from(*service)?;
-                converged(client, &service, is_forced, reporter, progressed).await
+                converged(client, &service, &intent, is_forced, reporter, progressed).await
             }
             Outcome::Removal { service, nodes } => {
                 let (service, nodes) = (Service::try_from(*service)?, node_ids(&nodes));
@@ -111,6 +112,7 @@ fn node_ids(nodes: &[String]) -> BTreeSet<NodeId> {
 async fn converged(
     client: &Client,
     service: &Service,
+    intent: &Intent,
     is_forced: bool,
     reporter: &mut Reporter,
     progressed: &AtomicBool,
@@ -122,7 +124,8 @@ async fn converged(
     goal.started_run |= is_forced;
     let mut last = Progress::default();
     let ended =
-        convergence::service::watch(client, service, goal, reporter, &mut last, progressed).await;
+        convergence::service::watch(client, service, intent, goal, reporter, &mut last, progressed)
+            .await;
     reporter.notes.extend(last.warnings);
     ended.map_err(ApiError::failed)
 }

@@ -3,6 +3,7 @@
 use crate::actions::caller::Caller;
 use crate::actions::outcome::Outcome;
 use tonic::Status;
+use weft_client::convergence::Intent;
 use weft_client::{Client, RequestError, service_change};
 use weft_proto::object::{Node, Service};
 use weft_proto::spec::Image;
@@ -50,13 +51,14 @@ pub(super) async fn send(
         Request::UpdateService(mut it) => updated(basis.service(), call!(update_service, it)),
         Request::RollbackService(mut it) => {
             let response = call!(rollback_service, it);
-            (Outcome::service(response.service, false), response.warnings)
+            let intent = Intent::update_of_listed(basis.service());
+            (Outcome::service(response.service, intent, false), response.warnings)
         }
         Request::StopService(mut it) => {
-            (Outcome::service(call!(stop_service, it).service, false), Vec::new())
+            (Outcome::service(call!(stop_service, it).service, Intent::Stop, false), Vec::new())
         }
         Request::StartService(mut it) => {
-            (Outcome::service(call!(start_service, it).service, false), Vec::new())
+            (Outcome::service(call!(start_service, it).service, Intent::Run, false), Vec::new())
         }
         Request::RemoveService(mut it) => {
             // Afterwards, its tasks can only be listed by node.
@@ -112,12 +114,13 @@ async fn nodes_of(client: &Client, service: &str) -> Result<Vec<String>, Request
 fn updated(old: wire::Service, response: wire::UpdateServiceResponse) -> (Outcome, Vec<String>) {
     let new = response.service.unwrap_or_default();
     let is_forced = forced_updates(&old) != forced_updates(&new);
+    let intent = Intent::update_of_listed(old.clone());
     let (before, after) = (image_of(old), image_of(new.clone()));
     let mut notes = response.warnings;
     let on_image =
         service_change::image_notes(after.as_ref(), before.as_ref(), response.image_refused);
     notes.extend(on_image);
-    (Outcome::service(Some(new), is_forced), notes)
+    (Outcome::service(Some(new), intent, is_forced), notes)
 }
 
 fn forced_updates(service: &wire::Service) -> Option<u64> {

@@ -15,6 +15,7 @@ use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use tonic::Code;
+use weft_client::convergence::Intent;
 use weft_client::{Client, Control, RequestError};
 use weft_console::Console;
 use weft_proto::defaults::{CONSOLE_DIR, CONSOLE_SOCKET_NAME, CONSOLE_VERSION_NAME, RUN_DIR};
@@ -120,6 +121,7 @@ pub(super) async fn enable(context: &CliContext, args: &EnableArgs) -> anyhow::R
     let mut spec = existing.as_ref().and_then(|service| service.spec.clone()).unwrap_or_else(spec);
     set_route(&mut spec, args);
     let spec = Some(spec);
+    let intent = existing.clone().map_or(Intent::Run, Intent::update_of_listed);
     let (service, warnings) = if let Some(service) = existing {
         let request = wire::UpdateServiceRequest {
             target: service.id,
@@ -138,7 +140,7 @@ pub(super) async fn enable(context: &CliContext, args: &EnableArgs) -> anyhow::R
     };
     output::warnings(&warnings);
     let service = Service::try_from(service.unwrap_or_default())?;
-    wait::converge(context, &client, &args.wait, &service).await?;
+    wait::converge(context, &client, &args.wait, &service, &intent).await?;
     eprintln!(
         "The console is enabled. \"weft route certificates\" shows its certificate, and \"weft user \
          password NAME\" lets a user sign in."

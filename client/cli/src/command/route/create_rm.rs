@@ -8,6 +8,7 @@ use crate::value::label::Label;
 use crate::{fetch, output};
 use anyhow::anyhow;
 use clap::Args;
+use weft_client::convergence::Intent;
 use weft_client::{Client, Control};
 use weft_proto::object::Service;
 use weft_proto::spec::Labels;
@@ -185,7 +186,7 @@ async fn relabel(
     change: impl Fn(&Labels, &[String]) -> Result<Labels, String>,
 ) -> anyhow::Result<(Service, Reading)> {
     let client = context.connect().await?;
-    let response = retry_on_conflict(async || {
+    let (old, response) = retry_on_conflict(async || {
         let (old, reading) = with_routes(&client, target).await?;
         let labels = change(&old.spec.labels, &names(reading))
             .map_err(|reason| anyhow!("service {}: {reason}", old.spec.name))?;
@@ -201,12 +202,12 @@ async fn relabel(
             request_id: context.request_id(),
             ..wire::UpdateServiceRequest::default()
         };
-        Ok(client.send(&request, Control::update_service).await?)
+        Ok((old, client.send(&request, Control::update_service).await?))
     })
     .await?;
     output::warnings(&response.warnings);
     let service = Service::try_from(response.service.unwrap_or_default())?;
-    wait::converge(context, &client, wait, &service).await?;
+    wait::converge(context, &client, wait, &service, &Intent::update(old)).await?;
     with_routes(&client, service.id.as_str()).await
 }
 

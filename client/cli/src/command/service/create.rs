@@ -19,6 +19,7 @@ use crate::{environment, fetch, output};
 use anyhow::Context as _;
 use clap::{Args, ValueEnum};
 use std::path::PathBuf;
+use weft_client::convergence::Intent;
 use weft_client::{Control, text_file};
 use weft_proto::convert::TooLarge;
 use weft_proto::object::Service;
@@ -235,7 +236,7 @@ pub(super) async fn run(context: &CliContext, mut args: CreateArgs) -> anyhow::R
     if let Some(hint) = image_hint(&service.spec.task) {
         eprintln!("weft: {hint}");
     }
-    wait::converge(context, &client, &wait, &service).await
+    wait::converge(context, &client, &wait, &service, &Intent::Run).await
 }
 
 /// Docker takes the first argument as the image. Says so if that has a tag.

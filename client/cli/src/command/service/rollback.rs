@@ -8,6 +8,7 @@ use crate::convergence::wait::WaitArgs;
 use crate::{fetch, output};
 use clap::Args;
 use weft_client::Control;
+use weft_client::convergence::Intent;
 use weft_client::terminal_text::one_line;
 use weft_proto::object::Service;
 use weft_proto::spec::ServiceSpec;
@@ -59,11 +60,12 @@ pub(super) async fn run(context: &CliContext, args: &RollbackArgs) -> anyhow::Re
     let service = Service::try_from(response.service.unwrap_or_default())?;
     output::text(service.id.as_str())?;
     output::warnings(&response.warnings);
-    if let Some((before, _)) = before {
+    if let Some((before, _)) = &before {
         let restored = service.spec.with_force_update(before.spec.task.force_update);
         eprintln!("{}", one_line(&summary(&before.spec, &restored)));
     }
-    wait::converge(context, &client, &args.wait, &service).await
+    let intent = before.map_or(Intent::Run, |(old, _)| Intent::update(old));
+    wait::converge(context, &client, &args.wait, &service, &intent).await
 }
 
 /// Says what a rollback changes, by the keys of a stack file.

@@ -10,6 +10,7 @@ use crate::{fetch, output};
 use anyhow::bail;
 use clap::Args;
 use std::str::FromStr;
+use weft_client::convergence::Intent;
 use weft_client::{Client, Control};
 use weft_proto::object::Service;
 use weft_proto::wire;
@@ -49,19 +50,25 @@ pub(super) async fn run(context: &CliContext, args: &ScaleArgs) -> anyhow::Resul
     let client = context.connect().await?;
     let mut changed = Vec::with_capacity(args.targets.len());
     let error = each(&args.targets, async |scale| {
-        let service = retry_on_conflict(async || one(context, &client, scale).await).await?;
+        let (service, intent) =
+            retry_on_conflict(async || one(context, &client, scale).await).await?;
         let name = service.spec.name.clone();
-        changed.push(service);
+        changed.push((service, intent));
         output::text(&format!("{name} scaled to {}", scale.replicas))
     })
     .await;
-    let waited =
-        each(&changed, async |service| wait::converge(context, &client, &args.wait, service).await);
+    let waited = each(&changed, async |(service, intent)| {
+        wait::converge(context, &client, &args.wait, service, intent).await
+    });
     both(error, waited.await)
 }
 
 /// Scales one service, starting from its current spec.
-async fn one(context: &CliContext, client: &Client, scale: &Scale) -> anyhow::Result<Service> {
+async fn one(
+    context: &CliContext,
+    client: &Client,
+    scale: &Scale,
+) -> anyhow::Result<(Service, Intent)> {
     let (old, _) = fetch::service(client, &scale.service).await?;
     let mut spec = wire::ServiceSpec::from(&old.spec);
     match (&mut spec.replicated, &mut spec.replicated_job) {
@@ -82,7 +89,7 @@ async fn one(context: &CliContext, client: &Client, scale: &Scale) -> anyhow::Re
     };
     let response = client.send(&request, Control::update_service).await?;
     output::warnings(&response.warnings);
-    Ok(Service::try_from(response.service.unwrap_or_default())?)
+    Ok((Service::try_from(response.service.unwrap_or_default())?, Intent::update(old)))
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use crate::convergence::wait::WaitArgs;
 use crate::multi_target::{both, each};
 use crate::{fetch, output};
 use clap::Args;
+use weft_client::convergence::Intent;
 use weft_client::{Client, Control, service_change};
 use weft_proto::object::Service;
 use weft_proto::wire;
@@ -40,20 +41,22 @@ pub(super) async fn run(
     let client = context.connect().await?;
     let mut changed = Vec::with_capacity(args.targets.len());
     let error = each(&args.targets, async |target| {
-        let service = match switch {
+        let (service, intent) = match switch {
             Operation::Restart => {
-                retry_on_conflict(async || restart(context, &client, target).await).await?
+                let restarted = retry_on_conflict(async || restart(context, &client, target).await);
+                (restarted.await?, Intent::Run)
             }
-            Operation::Stop => stop(context, &client, target).await?,
-            Operation::Start => start(context, &client, target).await?,
+            Operation::Stop => (stop(context, &client, target).await?, Intent::Stop),
+            Operation::Start => (start(context, &client, target).await?, Intent::Run),
         };
         let name = service.spec.name.to_string();
-        changed.push(service);
+        changed.push((service, intent));
         output::text(&name)
     })
     .await;
-    let waited =
-        each(&changed, async |service| wait::converge(context, &client, &args.wait, service).await);
+    let waited = each(&changed, async |(service, intent)| {
+        wait::converge(context, &client, &args.wait, service, intent).await
+    });
     both(error, waited.await)
 }
 

@@ -12,6 +12,7 @@ use crate::value::env::Lookup;
 use crate::value::shell_words::Words;
 use crate::{environment, fetch, output};
 use clap::{Arg, Args};
+use weft_client::convergence::Intent;
 use weft_client::{Client, Control, RequestError, service_change};
 use weft_proto::convert::TooLarge;
 use weft_proto::object::Service;
@@ -139,10 +140,11 @@ pub(super) async fn run(context: &CliContext, mut args: UpdateArgs) -> anyhow::R
         eprintln!("{note}");
     }
     vip_scheduler::warn_unsupported(&client, &service).await;
+    let intent = Intent::update(old);
     if args.force {
-        return wait::converge_forced(context, &client, &wait, &service).await;
+        return wait::converge_forced(context, &client, &wait, &service, &intent).await;
     }
-    wait::converge(context, &client, &wait, &service).await
+    wait::converge(context, &client, &wait, &service, &intent).await
 }
 
 /// Applies the options to the service as it is now. Returns that, and the response.
