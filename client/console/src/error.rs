@@ -39,6 +39,13 @@ impl ApiError {
         ApiError::new(StatusCode::PRECONDITION_FAILED, message)
     }
 
+    /// The object that a dialog shows is gone, though another one may have its name.
+    pub(crate) fn removed_meanwhile() -> Self {
+        let message = "it was removed while this dialog was open, so nothing was done. If it was \
+                       created anew, open it from the list.";
+        ApiError::new(StatusCode::NOT_FOUND, message)
+    }
+
     /// The change was made, but has not had its effect.
     pub(crate) fn failed(reason: impl std::fmt::Display) -> Self {
         ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, format!("{reason:#}"))

@@ -9,6 +9,7 @@ use crate::error::{ApiError, Result};
 use crate::json::Json;
 use crate::state::{Console, User};
 use axum::extract::{FromRequestParts, Query};
+use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use serde::{Deserialize, Serialize};
@@ -141,7 +142,13 @@ impl Change {
 async fn make(caller: Caller, action: impl Action, version: String) -> Result<Response> {
     let mut attempts = 1;
     let sent = loop {
-        let plan = action.plan(&caller.client).await?;
+        let plan = match action.plan(&caller.client).await {
+            // The dialog's check has found it.
+            Err(error) if error.status == StatusCode::NOT_FOUND => {
+                return Err(ApiError::removed_meanwhile());
+            }
+            plan => plan?,
+        };
         let seen = plan.seen.map(|now| wire::SeenVersion { version: version.clone(), ..now });
         match send(&caller, plan.request?, seen.as_ref(), plan.basis).await {
             Err(error) if error.is_not_as_seen() => {

@@ -82,6 +82,15 @@ async fn every_action_tells_the_manager_the_version_that_was_shown() {
 }
 
 #[tokio::test]
+async fn a_dialog_says_that_its_service_was_removed_while_it_was_open() {
+    let (fake, browser) = open().await;
+    fake.set_error("ListServices", Status::not_found("there is no service \"s1\""));
+    let response = browser.post("/api/services/s1/scale?version=1", BODY).await;
+    assert!(text(response).await.contains("was removed while this dialog was open"));
+    assert_eq!(changes(&fake), 0);
+}
+
+#[tokio::test]
 async fn the_version_of_a_service_moves_with_its_spec_and_not_with_its_status() {
     let (fake, browser) = open().await;
     let path = "/api/services/s1/rollback";
