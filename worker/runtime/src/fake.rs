@@ -203,6 +203,11 @@ impl Runtime for FakeRuntime {
         (!state.volumes_unknown).then(|| state.volumes.clone())
     }
 
+    async fn remove_volume(&self, name: &str) -> Result<(), String> {
+        self.state.lock().volumes.remove(name);
+        Ok(())
+    }
+
     async fn remove(&self, task: TaskId) -> Result<(), RuntimeError> {
         self.record(Call::Remove(task))?;
         self.state.lock().tasks.remove(&task);

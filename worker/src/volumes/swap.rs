@@ -272,6 +272,10 @@ impl NodeData {
                 continue;
             }
             inventory.refresh(&source, false).await;
+            // It cannot be inspected now, as after a restart, before the engine is connected.
+            if inventory.content(&source).is_none() {
+                continue;
+            }
             if inventory.is_vacant(&name) {
                 let removed = if inventory.survey.is_only_of_processes(&source) {
                     let (dir, name) = (self.dir.clone(), name.clone());

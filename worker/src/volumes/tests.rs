@@ -379,3 +379,22 @@ async fn a_replacement_starts_beside_uploads_but_not_beside_a_database_that_has_
         assert_eq!(reported() == [StoredFiles::Uploads], overlaps);
     }
 }
+
+#[tokio::test]
+async fn the_empty_volume_that_a_move_leaves_does_not_become_a_copy_while_the_engine_is_away() {
+    let mut node = Node::new([]);
+    let left = node.dir.path().join("left");
+    fs::create_dir(&left).unwrap();
+    node.data.round(true).await;
+    // The engine refuses to remove it for as long as it has the container of the stopped task.
+    node.data.inventory.lock().await.ledger.vacated.insert("db".to_owned());
+    node.runtime.forget_volumes();
+    node.data.round(true).await;
+
+    node.runtime = Arc::default();
+    node.runtime.set_volumes([("db".to_owned(), VolumeStorage::Directory(left))].into());
+    node.restart();
+    node.data.round(true).await;
+    assert_eq!(node.report().names, Some(BTreeSet::new()));
+    assert_eq!(node.report().data.copies, [].into());
+}

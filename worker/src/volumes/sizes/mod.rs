@@ -116,6 +116,7 @@ fn subjects(inventory: &Inventory) -> Subjects {
         Some((Subject::Source(source.clone()), location))
     };
     let sources = inventory.found.keys().chain(inventory.ledger.records.keys());
+    let sources = sources.filter(|source| !inventory.is_vacant(source.as_str()));
     let spares = inventory.ledger.spares.values().map(|spare| {
         (Subject::Spare(spare.dir.clone()), Ok(Location { path: spare.dir.clone(), data: None }))
     });
