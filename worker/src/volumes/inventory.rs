@@ -56,6 +56,8 @@ pub(super) struct Inventory {
     pub(super) file_conflicts: FileConflicts,
     pub(super) stored_files: BTreeMap<DataSource, StoredFiles>,
     pub(super) foreign_writers: Vec<ForeignWriter>,
+    /// The bytes that spares take on their disks, by their directories.
+    pub(super) spare_sizes: BTreeMap<PathBuf, u64>,
     users: BTreeMap<TaskId, User>,
     pub(super) new_id: fn() -> u64,
 }
@@ -79,6 +81,7 @@ impl Inventory {
             file_conflicts: FileConflicts::default(),
             stored_files: BTreeMap::new(),
             foreign_writers: Vec::new(),
+            spare_sizes: BTreeMap::new(),
             found,
             users,
             new_id,
@@ -441,7 +444,7 @@ impl Inventory {
             .ledger
             .spares
             .values()
-            .filter_map(|spare| spare.report())
+            .filter_map(|spare| spare.report(self.spare_sizes.get(&spare.dir).copied()))
             .take(MAX_REPORTED)
             .collect();
         let removed: Vec<_> =

@@ -104,7 +104,8 @@ impl Spare {
         self.is_complete().then_some(RemovedCopy { volume, at: self.at })
     }
 
-    pub(super) fn report(&self) -> Option<SpareCopy> {
+    /// Describes it for the managers. `measured` is the space that it takes on its disk.
+    pub(super) fn report(&self, measured: Option<u64>) -> Option<SpareCopy> {
         if self.removed.is_some() {
             return None;
         }
@@ -115,7 +116,9 @@ impl Spare {
             Role::Incoming | Role::Work | Role::Trash => return None,
         };
         let data = DataId::known(self.lineage);
-        Some(SpareCopy { volume: self.volume.clone(), role, at: self.at, bytes: self.bytes, data })
+        // It takes at least what its files hold, also if it was last measured while it was filled.
+        let bytes = self.bytes.max(measured.unwrap_or(0));
+        Some(SpareCopy { volume: self.volume.clone(), role, at: self.at, bytes, data })
     }
 }
 

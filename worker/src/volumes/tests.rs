@@ -398,3 +398,15 @@ async fn the_empty_volume_that_a_move_leaves_does_not_become_a_copy_while_the_en
     assert_eq!(node.report().names, Some(BTreeSet::new()));
     assert_eq!(node.report().data.copies, [].into());
 }
+
+#[tokio::test]
+async fn a_spare_copy_is_listed_with_the_size_that_its_disk_counts() {
+    let node = Node::new([]);
+    let (_, spare) = node.data.new_spare("db", Role::Standby, true).await.unwrap();
+    fs::create_dir(spare.data()).unwrap();
+    fs::write(spare.data().join("rows"), vec![1; 50_000]).unwrap();
+    let clock: Arc<dyn weft_proto::time::Clock> = Arc::new(weft_proto::time::SystemClock);
+    let measured = node.data.measure_due(&mut sizes::Meter::default(), &clock).await;
+    node.data.round(true).await;
+    assert_eq!(node.report().data.spares[0].bytes, measured.disks[0].spare_bytes);
+}

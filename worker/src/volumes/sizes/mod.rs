@@ -74,7 +74,7 @@ struct Walk {
 }
 
 #[derive(Debug, Default)]
-struct Meter {
+pub(super) struct Meter {
     known: BTreeMap<Subject, Known>,
     /// Those that outlasted [`PATIENCE`]. Each holds a thread, so a subject gets only one.
     walks: BTreeMap<Subject, Walk>,
@@ -92,12 +92,22 @@ impl NodeData {
             let mut meter = Meter::default();
             loop {
                 sleep_until(next_poll_at(POLL_INTERVAL)).await;
-                let subjects = subjects(&*self.inventory.lock().await);
-                meter.round(&subjects, &clock).await;
-                sizes.send_replace(report::report(&subjects, &meter.known));
+                sizes.send_replace(self.measure_due(&mut meter, &clock).await);
             }
         };
         shutdown.run_until_cancelled(rounds).await;
+    }
+
+    /// Measures what is due, and returns all sizes. Those of spares also go into the node's next report.
+    pub(super) async fn measure_due(
+        &self,
+        meter: &mut Meter,
+        clock: &Arc<dyn Clock>,
+    ) -> wire::NodeVolumeSizes {
+        let subjects = subjects(&*self.inventory.lock().await);
+        meter.round(&subjects, clock).await;
+        self.inventory.lock().await.spare_sizes = meter.spare_sizes();
+        report::report(&subjects, &meter.known)
     }
 }
 
@@ -153,6 +163,16 @@ impl Meter {
                 }
             }
         }
+    }
+
+    fn spare_sizes(&self) -> BTreeMap<PathBuf, u64> {
+        self.known
+            .iter()
+            .filter_map(|(subject, known)| match subject {
+                Subject::Spare(dir) => Some((dir.clone(), known.measurement.as_ref()?.bytes)),
+                Subject::Source(_) => None,
+            })
+            .collect()
     }
 
     /// Lists what to measure now, first what has waited longest.
