@@ -81,7 +81,7 @@ export function sizePlots(name) {
     const drawn = plot({ name: title, points: copy.history, step: 1000 * data.step_seconds, end: data.end, length: 1000 * seconds(), format: bytes, binary: true, releases: [] });
     return h('figure.plot', { 'data-key': copy.node },
       h('figcaption', {}, h('span.quiet', {}, title), size([copy], true), growth([copy])),
-      drawn ?? h('p.blank', {}, 'No measurements for this period.'),
+      drawn ?? h('p.blank', {}, `No measurements on ${nodeName(copy.node)} for this period yet.`),
       copy.problem && h('p.quiet', {}, `${copy.bytes === null ? 'Unknown' : 'Not up to date'}: ${copy.problem}.`));
   };
   const copies = Object.values(data.copies).flat();

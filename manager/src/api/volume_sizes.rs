@@ -7,7 +7,6 @@ use std::time::Duration;
 use tokio::time::timeout;
 use weft_commands::volume::sizes::{Reports, Wanted};
 use weft_core::caller::Scope;
-use weft_proto::stats::{Range, history_end};
 use weft_proto::{NodeId, wire};
 
 /// How long a list waits for a node that has failed, but does not count as down yet. Nodes answer
@@ -28,11 +27,7 @@ pub(super) async fn get(
         asked.push(ask(api, node, query, now.as_millis()));
     }
     let reports: Reports = join_all(asked).await.into_iter().collect();
-    Ok(wire::GetVolumeSizesResponse {
-        step_seconds: Range::covering(request.range_seconds).step.as_secs(),
-        end_ms: history_end(now).as_millis(),
-        ..wanted.join(&view, reports)
-    })
+    Ok(wanted.join(&view, &reports, now))
 }
 
 async fn ask(

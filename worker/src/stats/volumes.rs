@@ -73,23 +73,45 @@ pub(super) fn report(
         .iter()
         .map(|source| (source.name.as_str(), source.created_ms.saturating_sub(ahead_ms)))
         .collect();
-    current.copies.retain_mut(|copy| {
-        let Some(created_ms) = created.get(copy.source.as_str()) else { return false };
-        add_past(copy, past, *created_ms);
+    let mut present: BTreeMap<String, CopySize> =
+        mem::take(&mut current.copies).into_iter().map(|it| (it.source.clone(), it)).collect();
+    for (source, created_ms) in created {
+        let mut copy =
+            present.remove(source).unwrap_or_else(|| last_stored(source, past, created_ms));
+        add_past(&mut copy, past, created_ms);
         if copy.bytes.is_some() {
             copy.measured_ms = copy.measured_ms.saturating_add(ahead_ms);
         }
-        true
-    });
+        current.copies.push(copy);
+    }
     for disk in &mut current.disks {
         disk.measured_ms = disk.measured_ms.saturating_add(ahead_ms);
     }
     current
 }
 
+/// Returns what a step has of a volume, but not of an earlier one with its name.
+fn size_in(step: &Sizes, source: &str, created_ms: i64) -> Option<Size> {
+    step.get(source).copied().filter(|it| it.first_ms >= created_ms)
+}
+
+/// Describes a copy that is not being measured, such as one that has moved to another node.
+fn last_stored(source: &str, past: &Past, created_ms: i64) -> CopySize {
+    let unknown = CopySize { source: source.to_owned(), ..CopySize::default() };
+    match past.day.iter().find_map(|step| size_in(step, source, created_ms)) {
+        Some(last) => CopySize {
+            bytes: Some(last.first_bytes),
+            measured_ms: last.first_ms,
+            problem: "it was not measured again yet".to_owned(),
+            ..unknown
+        },
+        None => unknown,
+    }
+}
+
 fn add_past(copy: &mut CopySize, past: &Past, created_ms: i64) {
     let source = copy.source.clone();
-    let own = |step: &Sizes| step.get(&source).copied().filter(|it| it.first_ms >= created_ms);
+    let own = |step: &Sizes| size_in(step, &source, created_ms);
     let point = |step: &Sizes| own(step).map_or(GAP, |it| it.peak_bytes.cast_signed());
     copy.history = past.range.iter().rev().map(point).collect();
     let (Some(bytes), Some(first)) = (copy.bytes, past.day.iter().rev().find_map(own)) else {
@@ -166,5 +188,20 @@ mod tests {
             assert_eq!((copy.growth_bytes, copy.history), (None, vec![GAP, GAP, 7]));
             assert_eq!(copy.measured_ms, 30 * HOUR_MS + ahead_ms);
         }
+    }
+
+    #[test]
+    fn a_node_reports_the_past_of_a_volume_that_has_left_it() {
+        let steps = vec![Sizes::new(), sample(&measured(2, 30)), sample(&measured(1, 10))];
+        let past = Past { day: steps.clone(), range: steps };
+        let sources = vec![Source { name: "db".to_owned(), created_ms: 0 }];
+        let query = VolumeSizeQuery { sources, range_seconds: 0 };
+        let copy = report(NodeVolumeSizes::default(), &past, &query, 0).copies.remove(0);
+        assert_eq!(copy.history, [10, 30, GAP]);
+        assert_eq!(
+            (copy.bytes, copy.growth_bytes, copy.growth_seconds),
+            (Some(30), Some(20), 3600)
+        );
+        assert!(!copy.problem.is_empty(), "it must not pass for a current size");
     }
 }

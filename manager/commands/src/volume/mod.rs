@@ -10,6 +10,7 @@ mod handover;
 pub mod job;
 mod removal;
 pub mod removed;
+mod size_history;
 pub mod sizes;
 
 pub use removal::remove;

@@ -3,10 +3,13 @@
 use crate::error::ApiError;
 use crate::volume::data_copies::is_down;
 use crate::volume::list_all;
+use crate::volume::size_history::{Moves, moves};
 use std::collections::BTreeMap;
 use weft_core::caller::Scope;
 use weft_core::store::State;
 use weft_proto::object::Content;
+use weft_proto::stats::{Range, history_end};
+use weft_proto::time::Timestamp;
 use weft_proto::wire::volume_size_query::Source;
 use weft_proto::{NodeId, wire};
 
@@ -17,6 +20,7 @@ pub type Reports = BTreeMap<NodeId, Result<wire::NodeVolumeSizes, &'static str>>
 #[derive(Debug)]
 pub struct Wanted {
     by_node: BTreeMap<NodeId, Vec<Source>>,
+    moves: Moves,
     range_seconds: u64,
     sees_machines: bool,
     with_disks: bool,
@@ -51,34 +55,69 @@ impl Wanted {
                 }
             }
         }
-        Ok(Wanted { by_node, range_seconds: request.range_seconds, sees_machines, with_disks })
+        Ok(Wanted {
+            by_node,
+            moves: moves(state),
+            range_seconds: request.range_seconds,
+            sees_machines,
+            with_disks,
+        })
     }
 
     /// Returns the question for each node, except those that are known not to answer.
     pub fn queries(&self, state: &State) -> Vec<(NodeId, wire::VolumeSizeQuery)> {
-        let mut queries = Vec::new();
+        let mut asked = self.by_node.clone();
         for (id, sources) in &self.by_node {
-            if state.node(*id).is_some_and(|node| !is_down(node)) {
-                let (sources, range_seconds) = (sources.clone(), self.range_seconds);
-                queries.push((*id, wire::VolumeSizeQuery { sources, range_seconds }));
+            for source in sources {
+                if let Some(moved) = self.moves.get(&(*id, source.name.clone())) {
+                    asked.entry(moved.from).or_default().push(source.clone());
+                }
+            }
+        }
+        let mut queries = Vec::new();
+        for (id, sources) in asked {
+            if state.node(id).is_some_and(|node| !is_down(node)) {
+                let range_seconds = self.range_seconds;
+                queries.push((id, wire::VolumeSizeQuery { sources, range_seconds }));
             }
         }
         queries
     }
 
     /// Lists every copy, with its size or the reason why it has none.
-    pub fn join(self, state: &State, mut reports: Reports) -> wire::GetVolumeSizesResponse {
-        let mut response = wire::GetVolumeSizesResponse::default();
+    pub fn join(
+        self,
+        state: &State,
+        reports: &Reports,
+        now: Timestamp,
+    ) -> wire::GetVolumeSizesResponse {
+        let (range, end) = (Range::covering(self.range_seconds), history_end(now));
+        let mut response = wire::GetVolumeSizesResponse {
+            step_seconds: range.step.as_secs(),
+            end_ms: end.as_millis(),
+            ..wire::GetVolumeSizesResponse::default()
+        };
+        let mut reported: BTreeMap<(NodeId, &str), &wire::CopySize> = BTreeMap::new();
+        for (id, report) in reports {
+            let copies = report.iter().flat_map(|report| &report.copies);
+            reported.extend(copies.map(|copy| ((*id, copy.source.as_str()), copy)));
+        }
         for (id, sources) in self.by_node {
             let Some(node) = state.node(id) else { continue };
             let (node_id, hostname) = (id.to_string(), node.description.hostname.clone());
-            let report = reports.remove(&id).unwrap_or(Err("the node is down"));
-            let silence = report.as_ref().err().copied();
-            let wire::NodeVolumeSizes { copies, disks } = report.unwrap_or_default();
-            let mut reported: BTreeMap<String, wire::CopySize> =
-                copies.into_iter().map(|copy| (copy.source.clone(), copy)).collect();
+            let (disks, silence) = match reports.get(&id) {
+                Some(Ok(report)) => (report.disks.clone(), None),
+                Some(Err(why)) => (Vec::new(), Some(*why)),
+                None => (Vec::new(), Some("the node is down")),
+            };
             for Source { name, .. } in sources {
-                let mut copy = reported.remove(&name).unwrap_or_default();
+                let mut copy =
+                    reported.get(&(id, name.as_str())).copied().cloned().unwrap_or_default();
+                if let Some(moved) = self.moves.get(&(id, name.clone()))
+                    && let Some(old) = reported.get(&(moved.from, name.as_str()))
+                {
+                    moved.add_past(&mut copy, old, range, end);
+                }
                 if copy.bytes.is_none() && copy.problem.is_empty() {
                     silence.unwrap_or("it was not measured yet").clone_into(&mut copy.problem);
                 }
@@ -110,9 +149,11 @@ impl Wanted {
 mod tests {
     use super::*;
     use weft_core::fixture::{name, node, state};
-    use weft_proto::VolumeId;
-    use weft_proto::object::{Meta, NodeState, Object, Volume, VolumeCopy};
+    use weft_proto::object::{
+        JobKind, JobPhase, JobVolume, Meta, NodeState, Object, Volume, VolumeCopy, VolumeJob,
+    };
     use weft_proto::spec::{STACK_LABEL, VolumeSpec};
+    use weft_proto::{VolumeId, VolumeJobId};
 
     /// Stack `shop` has a volume on nodes 1 and 2, of which 2 is down. `blog` has one on node 1.
     fn cluster() -> State {
@@ -159,7 +200,7 @@ mod tests {
         };
         let copies = reported.iter().map(copy).collect();
         let report = wire::NodeVolumeSizes { copies, disks: vec![wire::DiskUse::default()] };
-        wanted.join(&state, Reports::from([(node(1).id, Ok(report))]))
+        wanted.join(&state, &Reports::from([(node(1).id, Ok(report))]), Timestamp::default())
     }
 
     #[test]
@@ -181,5 +222,46 @@ mod tests {
         assert!(sizes.copies.iter().all(|it| it.source == "shop_db" && it.disk.is_empty()));
         let request = wire::GetVolumeSizesRequest { target: "blog_db".into(), range_seconds: 60 };
         assert!(Wanted::find(&cluster(), &shop, &request).is_err());
+    }
+
+    #[test]
+    fn a_volume_keeps_its_history_and_growth_when_it_moves() {
+        let (old, mut new) = (node(1), node(2));
+        let (from, to) = (old.id, new.id);
+        new.description.volumes.insert("db".to_owned());
+        let (id, volumes) = (VolumeJobId::from_entropy(1), vec![JobVolume::named("db")]);
+        let job = VolumeJob {
+            phase: JobPhase::Done,
+            from: Some(from),
+            to: Some(to),
+            ..VolumeJob::new(id, JobKind::Move, volumes, Timestamp::from_millis(80_000))
+        };
+        let state = state(vec![Object::from(old), Object::from(new), Object::from(job)]);
+        let request = wire::GetVolumeSizesRequest { target: "db".into(), range_seconds: 120 };
+        let wanted = Wanted::find(&state, &Scope::Root, &request).unwrap();
+        let queries = wanted.queries(&state);
+        assert!(queries.iter().any(|(id, query)| *id == from && query.sources[0].name == "db"));
+
+        let report = |bytes: u64, measured_ms: i64, growth: i64, history: [i64; 4]| {
+            let copy = wire::CopySize {
+                source: "db".to_owned(),
+                bytes: Some(bytes),
+                measured_ms,
+                growth_bytes: Some(growth),
+                growth_seconds: 30,
+                history: history.into(),
+                ..Default::default()
+            };
+            wire::NodeVolumeSizes { copies: vec![copy], disks: Vec::new() }
+        };
+        // The new node began with an empty volume, and the old one has other data by now.
+        let reports = Reports::from([
+            (from, Ok(report(200, 60_000, 100, [100, 200, 300, 999]))),
+            (to, Ok(report(400, 110_000, 396, [-1, -1, 4, 400]))),
+        ]);
+        let sizes = wanted.join(&state, &reports, Timestamp::from_millis(125_000));
+        let [copy] = sizes.copies.as_slice() else { panic!("{sizes:?}") };
+        assert_eq!(copy.history, [100, 200, 300, 400]);
+        assert_eq!((copy.growth_bytes, copy.growth_seconds), (Some(300), 80));
     }
 }
