@@ -199,6 +199,18 @@ fn volumes_are_listed_without_their_sizes_and_a_list_of_names_asks_for_none() {
 }
 
 #[test]
+fn a_list_without_disks_says_why() {
+    let fake = Fake::start();
+    fake.cluster.set_response("GetVolumeSizes", &wire::GetVolumeSizesResponse::default());
+    for (stack, why) in [("shop", "Users of stack shop"), ("", "No node has measured")] {
+        let listed = wire::ListServicesResponse { stack: stack.to_owned(), ..Default::default() };
+        fake.cluster.set_response("ListServices", &listed);
+        let run = weft(&fake.socket(), &["volume", "ls", "--disks"]);
+        assert!(run.code == 0 && run.err.contains(why), "{run:?}");
+    }
+}
+
+#[test]
 fn the_volumes_of_other_programs_are_listed_on_request_and_never_dangling() {
     let fake = Fake::start();
     fake.cluster.set_response("ListVolumes", &listed("foreign", false, false));
