@@ -50,6 +50,13 @@ function plots(service, stats, end) {
     plot({ name, points: stats.history.map((point) => point[key]), step: 1000 * stats.step_seconds, end, length: 1000 * seconds(), format: latency, binary: false, least: 1000, releases }))));
 }
 
+// Says how many errors the table of failing paths leaves out.
+/** @param {Stats} stats */
+function unlistedErrors({ errors, failing_paths: paths }) {
+  const more = (errors ?? 0) - paths.reduce((sum, path) => sum + path.errors, 0);
+  return more > 0 && h('p.quiet', {}, `Not shown: ${number(more)} of ${show(errors, number)} errors. Only the paths with the most are listed.`);
+}
+
 /** @param {string} service @param {Measured} measured */
 function content(service, { stats, end, missing: silent }) {
   const gaps = h('div.gaps', {}, silent.map(({ name, reason }) => h('p', {}, `No measurements from ${name ? `node ${name}` : 'another node'}: ${reason}.`)));
@@ -61,6 +68,7 @@ function content(service, { stats, end, missing: silent }) {
     plots(service, stats, end),
     pathTable('Slowest paths', SLOWEST, stats.slowest_paths, 'No paths.'),
     pathTable('Failing paths', FAILING, stats.failing_paths, 'No measured request has failed.'),
+    unlistedErrors(stats),
     h('p.quiet', {}, 'In a path, * stands for what may be an ID or a token.', stats.has_more_paths && ' Only the worst paths are kept, so their counts may be too low.'),
   ];
 }

@@ -60,7 +60,15 @@ fn failing(services: &[RouteStats]) -> Option<String> {
         [path.path.clone(), service.name.clone(), requests, path.errors.to_string(), status]
     });
     let header = ["FAILING PATHS", "SERVICE", "REQUESTS", "ERRORS (5XX)", "STATUS"];
-    (!paths.is_empty()).then(|| table(header, rows))
+    let errors: u64 = services.iter().filter_map(|service| service.errors).sum();
+    let listed: u64 = paths.iter().map(|(_, path)| path.errors).sum();
+    let note = match errors.saturating_sub(listed) {
+        0 => String::new(),
+        more => format!(
+            "\nNot shown: {more} of {errors} errors. Only the paths with the most are listed."
+        ),
+    };
+    (!paths.is_empty()).then(|| format!("{}{note}", table(header, rows)))
 }
 
 fn worst(
@@ -128,5 +136,29 @@ mod tests {
              FAILING PATHS   SERVICE   REQUESTS   ERRORS (5XX)   STATUS\n\
              GET / [2J       web       9          2              503"
         );
+    }
+
+    #[test]
+    fn a_table_of_failing_paths_that_is_cut_says_so() {
+        let times = Percentiles::default();
+        let path = |n: u32| PathRow {
+            path: format!("GET /{n}"),
+            times,
+            errors: 2,
+            error_status: Some(500),
+        };
+        let service = RouteStats {
+            id: String::new(),
+            name: "web".to_owned(),
+            times,
+            errors: Some(12),
+            slowest_paths: Vec::new(),
+            failing_paths: (0..6).map(path).collect(),
+            has_more_paths: false,
+            step_seconds: 30,
+            history: Vec::new(),
+        };
+        let shown = tables(&[service.clone(), service], Duration::from_secs(3600));
+        assert!(shown.contains("\nNot shown: 4 of 24 errors."), "{shown}");
     }
 }
