@@ -3,6 +3,7 @@
 // sends the version that it showed, and follows the change to its outcome.
 
 import { h } from './dom.js';
+import { plain } from './ansi.js';
 import { command, prose } from './components.js';
 import { Input } from './fields.js';
 import { icon } from './icons.js';
@@ -230,7 +231,7 @@ class ChangeDialog {
 
   /** @param {string} done @param {Line} last */
   conclude(done, { step, error, notes }) {
-    const reason = step ? 'The change was accepted, but the connection was lost, so its outcome is unknown.' : error;
+    const reason = step ? 'The change was accepted, but the connection was lost, so its outcome is unknown.' : error && plain(error);
     if (reason) {
       // Its problem has the logs and a rollback.
       this.enter('failed', reason, h('a', { href: '#/problems' }, 'See the problems'));

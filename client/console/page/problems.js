@@ -126,10 +126,11 @@ export function problemView(key) {
     content: [
       h(`div.says${active ? `.${problemHealth(active)}` : '.past'}`, {}, !active && h('p', {}, 'At that time:'), (active ? [active.why] : entry?.details)?.map((text) => h('p', {}, prose(text))), active && remedy(active)),
       releases && lastChange(subject, began, releases),
-      section('Output of the first failed task', task && h('weft-last-lines', { target: task, lines: 200, explain: true }), link('tasks', task, 'All its logs', 'logs')),
+      section('Output of its task', task && h('weft-last-lines', { target: task, lines: 200, explain: true }), link('tasks', task, 'All its logs', 'logs')),
       section('Details', facts([
         [capitalized(subject.kind.replace('-', ' ')), page ? h('a', { href: page }, subject.name) : subject.name],
         ['Stack', subject.kind !== 'stack' && joined(subject.stacks.map(stackLink))],
+        ['Failing paths', key.startsWith('requests-failing/') && link('routes', subject.name, 'Response times')],
         ['Began', began > 0 && `${clock(began)} (${ago(began)})`],
         ['Ended', entry?.ended ? `${clock(entry.ended)}, after ${duration(entry.ended - began)}` : ''],
         ['Muted', active && mutedText(active)],

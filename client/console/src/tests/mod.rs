@@ -160,7 +160,7 @@ fn the_page_is_complete_small_and_without_inline_code() {
         assert!(html.contains(&format!("=\"{path}\"")), "{path} is not named");
     }
     let size: usize = FILES.iter().map(|(_, _, text)| text.len()).sum();
-    assert!(size < 260_000, "{size} bytes");
+    assert!(size < 270_000, "{size} bytes");
 }
 
 #[tokio::test]

@@ -157,7 +157,10 @@ pub(super) fn failing_requests(
         .because([format!("{errors} of its last {requests} requests failed.")])
         .with_task(oldest.map(|task| task.id))
         .remedy(
-            "Its output may say why. If an update caused it, roll back.",
+            &format!(
+                "\"weft route stats {name}\" lists the failing paths, and its output may say why. If \
+                 an update caused it, roll back."
+            ),
             &format!("weft service logs {name}"),
         );
     Some(problem)
