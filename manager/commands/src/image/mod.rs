@@ -88,7 +88,7 @@ fn users(state: &State, scope: &Scope) -> BTreeMap<ImageId, BTreeSet<String>> {
             users.entry(id).or_default().insert(service.spec.name.to_string());
         }
     }
-    let released = state.releases().flat_map(|release| release.specs());
+    let released = state.lasting_releases().flat_map(|release| release.specs());
     for (_, spec) in released.filter(|(_, spec)| scope.has(&spec.labels)) {
         if let Some(id) = spec.task.image.as_ref().and_then(lookup_and_expiry::record_of) {
             users.entry(id).or_default().insert(spec.name.to_string());

@@ -116,7 +116,8 @@ pub fn unwanted(state: &State, now: Timestamp) -> Vec<&Arc<StoredImage>> {
 pub fn in_use(state: &State) -> BTreeSet<ImageId> {
     // Tasks share a few specs, and each lookup in the cache computes a hash.
     let mut seen = BTreeSet::new();
-    let specs = state.live_specs().chain(state.released_specs());
+    let released = state.lasting_releases().flat_map(|release| release.specs());
+    let specs = state.live_specs().chain(released.map(|(_, spec)| &*spec.task));
     let specs = specs.filter(|spec| seen.insert(std::ptr::from_ref(*spec)));
     specs.filter_map(|spec| record_of(spec.image.as_ref()?)).collect()
 }

@@ -10,7 +10,7 @@ fn shop() -> World {
     World::with(["web", "worker", "mailer"].map(|name| plain(name, "v1")).into())
 }
 
-fn remove(world: &mut World, name: &str, identity: &str) {
+pub(super) fn remove(world: &mut World, name: &str, identity: &str) {
     let (identity, call) = (identity.to_owned(), "Control/RemoveService".to_owned());
     world.actor = Some(Actor { identity, call, ..Actor::default() });
     world.commit(service::remove(&world.view(), &Scope::Root, name)).unwrap();

@@ -194,6 +194,23 @@ fn the_image_of_a_kept_release_neither_expires_nor_is_pruned() {
 }
 
 #[test]
+fn the_releases_of_a_stack_that_was_just_removed_keep_no_image() {
+    let stored = stored_image("app:1", Some("shop"), "a");
+    let mut world = World::with_node(vec![stored.clone().into()]);
+    let image = Image { digest: Some(stored.digest.clone()), ..Image::of(stored.name.clone()) };
+    let task = TaskSpec { command: vec!["v1".to_owned()], ..TaskSpec::of_image(image) };
+    world.deploy(vec![service("web", "v1", |spec| spec.task = task.into())]);
+    for command in ["v2", "v3"] {
+        world.deploy(vec![plain("web", command)]);
+    }
+    super::authors::remove(&mut world, "web", "ada");
+    assert!(world.view().releases().next().is_some(), "they are forgotten only later");
+    let request = wire::RemoveImageRequest { target: stored.id.to_string(), ..Default::default() };
+    world.commit(image::remove(&world.view(), &Scope::Root, &request, world.now())).unwrap();
+    assert_eq!(world.view().images().count(), 0);
+}
+
+#[test]
 fn a_rollback_keeps_a_secret_that_was_replaced_by_hand() {
     for is_external in [true, false] {
         let mut password = secret(1, 1);

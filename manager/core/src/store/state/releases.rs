@@ -1,6 +1,7 @@
 //! Looks up the releases of stacks.
 
 use crate::store::state::State;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use weft_proto::ReleaseId;
@@ -31,7 +32,16 @@ impl State {
         releases
     }
 
-    /// Returns the specs whose images and versions of secrets are kept for releases.
+    /// Returns the releases that keep their images. Those of a removed stack do not: they stay only
+    /// until their outcome was read.
+    pub fn lasting_releases(&self) -> impl Iterator<Item = &Arc<StackRelease>> {
+        let deployed = self.services().filter_map(|service| stack_of(&service.spec.labels));
+        let open = self.releases().filter(|release| !release.state.has_ended());
+        let stacks: BTreeSet<&str> = deployed.chain(open.map(|it| it.stack.as_str())).collect();
+        self.releases().filter(move |release| stacks.contains(release.stack.as_str()))
+    }
+
+    /// Returns the specs whose versions of secrets are kept for releases.
     pub fn released_specs(&self) -> impl Iterator<Item = &TaskSpec> {
         self.releases().flat_map(|release| release.specs()).map(|(_, spec)| &*spec.task)
     }
