@@ -6,6 +6,7 @@ import unittest
 from cluster import FILES, until, weft
 from console.scene import local_console, signed_in
 from console.stack import Stack, service
+from selenium.webdriver.support.select import Select
 
 UNITS = {"B": 1, "KiB": 2**10, "MiB": 2**20, "GiB": 2**30}
 
@@ -30,7 +31,7 @@ class Lists(unittest.TestCase):
     def test_a_phone_sorts_by_memory_in_both_directions(self) -> None:
         with signed_in("ada", "services", width=390) as phone:
             for order, is_descending in [("Memory", True), ("Memory, reversed", False)]:
-                phone.find("main select option", order).click()
+                Select(phone.find("main select[aria-label^=Order]")).select_by_visible_text(order)
 
                 def is_sorted() -> bool:
                     shown = sizes(phone.texts("td.amount .used"))

@@ -24,18 +24,20 @@ class Outcomes(unittest.TestCase):
         self.assertFalse(self.stack.tasks())
 
     def test_a_dialog_that_is_closed_early_still_reports_its_outcome(self) -> None:
-        waiting = {"test": ["CMD", "cat", "/ready"], "interval": "1s", "start_period": "10m"}
-        self.stack.deploy("--detach", web=self.stack.site("echo >/ready", healthcheck=waiting))
-        until("a task", self.stack.tasks)
+        ready = FILES / self.stack.name / "ready"
+        ready.parent.mkdir()
+        ready.touch()
+        waiting = {"test": ["CMD", "cat", "/gate/ready"], "interval": "1s", "start_period": "10m"}
+        self.stack.deploy(web=self.stack.site(healthcheck=waiting, volumes=[f"{ready.parent}:/gate:ro"]))
         weft(f"service stop {self.stack.web}")
-        self.stack.deploy("--detach", web=self.stack.site(healthcheck=waiting))
+        ready.unlink()
         with signed_in("ada", f"services/{self.stack.web}") as browser:
             form = Form(browser, "Start")
             form.submit()
             browser.sees("It goes on if you close this", "dialog")
             browser.click("Close", "dialog")
             self.assertEqual(browser.text("#notice"), "")
-            until("a container", lambda: weft(f"exec {self.stack.web} -- sh -c", "echo >/ready; echo ok", check=False))
+            ready.touch()
             browser.sees("is started", "#notice")
         self.assertTrue(self.stack.tasks())
 

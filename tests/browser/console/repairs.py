@@ -97,8 +97,8 @@ class Repairs(unittest.TestCase):
         weft("service create --name once --mode replicated-job -- echo ran")
         with signed_in("ada", "services/once") as browser:
             browser.click("Run now")
-            browser.confirm("--force", "is starting")
-            until("a second run", lambda: weft("service logs once").count(" ran") == 2)
+            browser.confirm("--force", "has completed")
+            self.assertEqual(weft("service logs once").count(" ran"), 2)
             for kind, source in [("secret", "-"), ("config", "-"), ("volume", "")]:
                 weft(f"{kind} create scratch {source}", stdin="x")
                 browser.open(f"{kind}s/scratch")
