@@ -20,7 +20,7 @@ def running_tasks(name: str) -> list[dict[str, Any]]:
 
 
 def wait_for_data(volume: str) -> None:
-    """Managers take a volume for empty, and refuse to back it up, until its node has next looked at it."""
+    """Managers take a volume for empty until its node has next looked at it."""
     until(f"data in {volume}", lambda: any(
         copy["state"] == "current" for copy in json.loads(weft(f"volume inspect {volume}"))[0]["copies"]))
 
