@@ -41,7 +41,9 @@ def create(number: int) -> None:
     stack = f"team{number // SERVICES_IN_A_STACK}"
     name = f"{stack}_app{number}"
     route = f"--label weft.http.host=app{number}.example.com --label weft.http.port=80" if number % 3 == 0 else ""
-    weft(f"service create -d --name {name} --label weft.stack={stack} {route} --stop-signal KILL -- sleep 99999")
+    # Services with a problem come first in lists, so one with a route has to listen.
+    program = "busybox httpd -f -p 80" if route else "sleep 99999"
+    weft(f"service create -d --name {name} --label weft.stack={stack} {route} --stop-signal KILL -- {program}")
 
 
 def load(browser: Browser, page: str, text: str) -> float:
