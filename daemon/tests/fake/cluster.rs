@@ -174,7 +174,7 @@ fn list_nodes(
 ) -> Result<wire::ListNodesResponse, Status> {
     state.require_unlimited("ask an admin")?;
     Ok(wire::ListNodesResponse {
-        nodes: vec![node()],
+        nodes: vec![updated_node(state)],
         leader_node_id: node_id(),
         self_node_id: node_id(),
         members: vec![member()],
@@ -183,14 +183,20 @@ fn list_nodes(
 }
 
 fn update_node(
-    _: &mut State,
+    state: &mut State,
     request: wire::UpdateNodeRequest,
 ) -> Result<wire::UpdateNodeResponse, Status> {
+    state.availability = request.availability.or(state.availability);
+    let node = Some(updated_node(state));
+    Ok(wire::UpdateNodeResponse { node, notes: Vec::new(), volumes_can_move: false })
+}
+
+fn updated_node(state: &State) -> wire::Node {
     let mut node = node();
-    if let (Some(spec), Some(availability)) = (&mut node.spec, request.availability) {
+    if let (Some(spec), Some(availability)) = (&mut node.spec, state.availability) {
         spec.availability = availability;
     }
-    Ok(wire::UpdateNodeResponse { node: Some(node), notes: Vec::new(), volumes_can_move: false })
+    node
 }
 
 fn get_ca(state: &mut State, _: wire::GetCaRequest) -> Result<wire::GetCaResponse, Status> {

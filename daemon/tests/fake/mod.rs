@@ -31,6 +31,8 @@ pub(crate) struct State {
     pub(crate) locked: bool,
     /// The cluster's protocol, as the listing of services has it.
     pub(crate) protocol: u32,
+    /// What the node's availability was last set to.
+    pub(crate) availability: Option<i32>,
     pub(crate) init: Option<wire::InitRequest>,
     pub(crate) services: Vec<wire::Service>,
     pub(crate) networks: Vec<wire::Network>,

@@ -2,7 +2,7 @@
 
 import unittest
 
-from cluster import in_api, until, weft
+from cluster import in_api, weft
 from console.scene import local_console, signed_in
 from console.stack import wait_for_data
 

@@ -80,7 +80,12 @@ fn ignored_options_of_a_network_get_a_hint() {
         ("driver_opts: {com.docker.network.endpoint.ifname: wan}", "ifname is ignored"),
         ("priority: high", "priority is ignored"),
     ] {
-        let (_, hints) = service(&format!("networks: {{default: {{{option}}}}}")).unwrap();
+        let file = format!(
+            "services: {{web: {{image: a, networks: {{a: {{{option}}}, b: null}}}}}}\n\
+             networks: {{a: null, b: null}}"
+        );
+        let stack = stack(&file).unwrap();
+        let hints = [stack.hints, stack.migration_hints].concat();
         assert!(hints.iter().any(|it| it.contains(hint)), "{hints:?}");
     }
 }
