@@ -3,6 +3,7 @@
 use crate::TIMEOUT;
 use crate::applications::site::Site;
 use anyhow::{Context, ensure};
+use std::process::Command;
 use std::str::FromStr;
 use weft_rig::poll;
 
@@ -62,8 +63,11 @@ impl Disturbance {
             Self::UnattachedTask => {
                 create("--publish 9903:80 --constraint node.hostname==n2", SERVER)?;
                 let task = site.service_containers(name)?.pop().context("it has no container")?;
-                let exec = ["exec", "--privileged", "--user", "0", &task.id, "sh", "-c", TAKE_LINK];
-                task.engine.run(&exec)?;
+                // `docker exec --privileged` fails on a machine that lacks any capability.
+                let pid = task.engine.run(&["inspect", "--format", "{{.State.Pid}}", &task.id])?;
+                let enter = ["--target", pid.trim(), "--net", "sh", "-c", TAKE_LINK];
+                let status = Command::new("nsenter").args(enter).status()?;
+                ensure!(status.success(), "cannot take the link of the task: {status}");
                 // A new daemon attaches every task again.
                 site.restart_daemon("n2")?;
                 poll::until(TIMEOUT, || has_unattached_task(site).then_some(()))
