@@ -147,3 +147,39 @@ fn a_task_with_net_admin_resolves_external_names_wherever_the_resolver_is() -> a
     own.asks_from("127.0.0.1")?;
     cluster.down()
 }
+
+#[test]
+fn the_nodes_own_resolver_is_no_way_around_a_tunnel_or_a_firewall() -> anyhow::Result<()> {
+    let cluster = start("dnsstub")?;
+    let (node, outside) = (cluster.first_manager(), cluster.rig.host("resolver")?);
+    let vpn = Vpn::create(&cluster, "vpn", "")?;
+    vpn.sh("ip link add tun0 type veth peer name far0; ip address add 10.8.0.2/24 dev tun0")?;
+    vpn.sh("ip link set tun0 up; ip link set far0 up")?;
+    let tunnel = (
+        "ip route add 0.0.0.0/1 via 10.8.0.1; ip route add 128.0.0.0/1 via 10.8.0.1",
+        "ip route del 0.0.0.0/1; ip route del 128.0.0.0/1",
+    );
+    let kill_switch = (
+        "nft 'add table inet kill
+            add chain inet kill out { type filter hook output priority 0; policy drop; }
+            add rule inet kill out oifname lo accept'",
+        "nft delete table inet kill",
+    );
+
+    for (host, address, source) in [
+        (node, "127.0.0.53".to_owned(), "127.0.0.1".to_owned()),
+        (node, node.addr().to_string(), node.addr().to_string()),
+        (&outside, outside.addr6().to_string(), node.addr6().to_string()),
+    ] {
+        let _server = Server::start(host, &[], &address)?;
+        set_resolvers(&cluster, &[&address])?;
+        for (close, open) in [tunnel, kill_switch] {
+            vpn.asks_from(&source)?;
+            vpn.sh(close)?;
+            assert_eq!(vpn.source().unwrap_or_default(), "", "{address} answered after {close}");
+            vpn.sh(open)?;
+        }
+        vpn.asks_from(&source)?;
+    }
+    cluster.down()
+}

@@ -129,7 +129,7 @@ impl Upstreams {
         if servers.is_empty() {
             return Err(ForwardError::NoUpstream);
         }
-        let origin = self.origin.towards(&servers);
+        let origin = &self.origin;
         let mut waiting = servers.into_iter();
         let mut refusal = None;
         let Timeouts { resend, turn, total } = self.timeouts;

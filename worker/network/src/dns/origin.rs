@@ -3,10 +3,16 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
+use nix::ifaddrs::getifaddrs;
 use tokio::net::{TcpSocket, TcpStream, UdpSocket};
 use weft_kernel::netns::Netns;
 
 use super::ENGINE_CLIENT_ADDRESS;
+use super::resolv_conf::DNS_PORT;
+use crate::EXT0;
+
+/// Stands for a resolver on the internet. The address is reserved for examples (RFC 5737).
+const ANY_OUTSIDE_RESOLVER: (Ipv4Addr, u16) = (Ipv4Addr::new(203, 0, 113, 53), DNS_PORT);
 
 /// Where forwarded queries are sent from.
 #[derive(Clone, Debug)]
@@ -19,36 +25,29 @@ pub(super) enum Origin {
     /// node is not. The node's for all others.
     Task(Netns, Vec<IpAddr>),
     /// The namespace of a task that may run a tunnel, so that queries take its routes. The node's for
-    /// servers on loopback, which listen only there.
+    /// servers out of the task's reach, but only while the task could send the query directly.
     Tunnel { netns: Netns, has_ipv6: bool },
 }
 
 impl Origin {
-    /// Returns the origin of a query to these servers. A task that could reach none of them even
-    /// without a tunnel depends on the node. Whether they respond plays no part: a query that the task's
-    /// firewall has stopped must not find another way.
-    pub(super) fn towards(&self, servers: &[SocketAddr]) -> &Self {
+    /// Returns the namespace of the task, if `server` is reached from there. Fails if the query would go
+    /// around the task's tunnel or firewall.
+    async fn of_task(&self, server: SocketAddr) -> io::Result<Option<&Netns>> {
         match self {
-            Origin::Tunnel { has_ipv6, .. } if needs_node(servers, *has_ipv6, is_of_node) => {
-                &Origin::Node
+            Origin::Task(netns, servers) => Ok(servers.contains(&server.ip()).then_some(netns)),
+            Origin::Tunnel { netns, has_ipv6 } if needs_node(server, *has_ipv6, is_of_node) => {
+                open_in(netns, check_direct_way_out).await?;
+                Ok(None)
             }
-            Origin::Node | Origin::Container(_) | Origin::Task(..) | Origin::Tunnel { .. } => self,
-        }
-    }
-
-    /// Returns the namespace of the task, if `server` is reached from there.
-    fn of_task(&self, server: SocketAddr) -> Option<&Netns> {
-        match self {
-            Origin::Task(netns, servers) => servers.contains(&server.ip()).then_some(netns),
-            Origin::Tunnel { netns, .. } => (!server.ip().is_loopback()).then_some(netns),
-            Origin::Node | Origin::Container(_) => None,
+            Origin::Tunnel { netns, .. } => Ok(Some(netns)),
+            Origin::Node | Origin::Container(_) => Ok(None),
         }
     }
 
     /// Returns a UDP socket that is connected to `server`.
     pub(super) async fn udp(&self, server: SocketAddr) -> io::Result<UdpSocket> {
         let any = any_like(server);
-        let socket = match (self, self.of_task(server)) {
+        let socket = match (self, self.of_task(server).await?) {
             (Origin::Container(netns), _) => bind_in(netns, ENGINE_CLIENT_ADDRESS.into()).await?,
             (_, Some(netns)) => bind_in(netns, any).await?,
             (_, None) => UdpSocket::bind((any, 0)).await?,
@@ -59,7 +58,7 @@ impl Origin {
 
     /// Connects to `server` over TCP.
     pub(super) async fn tcp(&self, server: SocketAddr) -> io::Result<TcpStream> {
-        match (self, self.of_task(server)) {
+        match (self, self.of_task(server).await?) {
             (Origin::Container(netns), _) => {
                 let socket = open_in(netns, TcpSocket::new_v4).await?;
                 socket.bind((ENGINE_CLIENT_ADDRESS, 0).into())?;
@@ -74,12 +73,32 @@ impl Origin {
     }
 }
 
-/// Checks whether all servers are out of a task's reach.
-fn needs_node(servers: &[SocketAddr], has_ipv6: bool, is_of_node: fn(SocketAddr) -> bool) -> bool {
-    servers.iter().all(|server| match server.ip() {
+/// Checks whether a server is out of a task's reach even without a tunnel.
+fn needs_node(server: SocketAddr, has_ipv6: bool, is_of_node: fn(SocketAddr) -> bool) -> bool {
+    match server.ip() {
         IpAddr::V6(address) if !has_ipv6 || address.is_unicast_link_local() => true,
-        address @ (IpAddr::V4(_) | IpAddr::V6(_)) => address.is_loopback() || is_of_node(*server),
-    })
+        address @ (IpAddr::V4(_) | IpAddr::V6(_)) => address.is_loopback() || is_of_node(server),
+    }
+}
+
+/// Fails unless the routes and the firewall of the current namespace let a lookup leave by one of the links
+/// that Weft has made.
+fn check_direct_way_out() -> io::Result<()> {
+    let socket = std::net::UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))?;
+    socket.connect(ANY_OUTSIDE_RESOLVER)?;
+    let source = socket.local_addr()?.ip();
+    let is_direct = getifaddrs()?.any(|link| {
+        let address = link.address.and_then(|it| Some(IpAddr::V4(it.as_sockaddr_in()?.ip())));
+        address == Some(source)
+            && (link.interface_name == EXT0 || link.interface_name.starts_with("eth"))
+    });
+    if !is_direct {
+        return Err(io::Error::other("the task's routes lead into a tunnel"));
+    }
+    // Only a packet shows what the firewall does: the call fails if a rule drops it. The packet is empty,
+    // and expires at the task's router.
+    socket.set_ttl(1)?;
+    socket.send(&[]).map(drop)
 }
 
 /// Checks whether the server is at an address of this node, which is closed to tasks. The kernel then
@@ -117,22 +136,18 @@ mod tests {
 
     const NODE: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
 
-    fn from_node(servers: &[&str], has_ipv6: bool) -> bool {
-        let servers = servers.iter().map(|it| SocketAddr::new(it.parse().unwrap(), 53));
-        needs_node(&Vec::from_iter(servers), has_ipv6, |server| server.ip() == NODE)
+    fn from_node(server: &str, has_ipv6: bool) -> bool {
+        let server = SocketAddr::new(server.parse().unwrap(), 53);
+        needs_node(server, has_ipv6, |server| server.ip() == NODE)
     }
 
     #[test]
-    fn the_node_asks_for_a_task_that_can_reach_none_of_its_resolvers() {
-        assert!(from_node(&["127.0.0.53"], true) && from_node(&["192.0.2.1"], true));
-        assert!(from_node(&["2001:db8::53"], false) && from_node(&["fe80::1"], true));
-    }
-
-    #[test]
-    fn a_second_resolver_out_of_reach_is_no_way_around_a_tunnel() {
-        for second in ["2001:db8::53", "fe80::1", "192.0.2.1"] {
-            assert!(!from_node(&["192.0.2.53", second], false), "{second}");
-        }
-        assert!(!from_node(&["2001:db8::53", "fe80::1"], true));
+    fn the_node_asks_only_resolvers_that_a_task_cannot_reach() {
+        assert!(from_node("127.0.0.53", true));
+        assert!(from_node("192.0.2.1", true));
+        assert!(from_node("2001:db8::53", false));
+        assert!(from_node("fe80::1", true));
+        assert!(!from_node("192.0.2.53", false));
+        assert!(!from_node("2001:db8::53", true));
     }
 }
