@@ -1,7 +1,7 @@
 //! Keeps the virtual IPs of tasks up to date: in full for one task, or by their changes for many.
 
 use super::IpvsFault;
-use super::ipvs::LocalRoutes;
+use super::local_routes::LocalRoutes;
 use super::programmed::{Programmed, RouteChange};
 use super::task_vips::SharedDiffs;
 use crate::error::NetworkError;

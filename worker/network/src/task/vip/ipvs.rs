@@ -8,17 +8,11 @@ use super::{
     ALL_VIPS, Vip, Vips, destination, from_tunnels, is_served, per_family, redirect_unserved,
     reject_unserved, table, to_vip,
 };
-use crate::node_networks::TaskLink;
 use crate::rules::{Contents, Elements, Ruleset};
-use ipnet::IpNet;
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 use weft_kernel::ipvs::IpvsError;
-use weft_kernel::netlink::{
-    BadName, Device, IfName, Netlink, NetlinkError, Route, RouteFilter, RouteKind, TABLE_LOCAL,
-};
-use weft_kernel::netns::Netns;
+use weft_kernel::netlink::{BadName, NetlinkError};
 use weft_kernel::nft::{Batch, Chain, ChainType, Expr, Field, Hook, Set, Target, Value};
 use weft_kernel::sysctl::SysctlError;
 
@@ -129,76 +123,6 @@ pub(super) fn transaction(changes: &[VipChange<'_>], [before, now]: &[Arc<Marks>
     wanted.fill(found.keys().map(|set| (set.clone(), Elements::new())).collect());
     wanted.fill(elements(changes.iter().filter_map(|one| Some((one.addr, one.now?))), now));
     wanted.diff(&found)
-}
-
-/// Synchronizes local routes for the virtual IPs. Without them, a connection that is balanced to
-/// the calling task itself would leave its namespace. The routes carry the MTU of the network:
-/// otherwise the loopback's would be learned, and large datagrams lost.
-///
-/// # Errors
-/// Fails if the kernel rejects the request.
-pub(in crate::task) async fn sync_local_routes(
-    inside: &Netlink,
-    vips: &Vips,
-    links: &[TaskLink],
-) -> Result<(), IpvsFault> {
-    let filter = RouteFilter { table: Some(TABLE_LOCAL), ..RouteFilter::default() };
-    let found = inside.routes(&filter).await?;
-    if vips.is_empty() && found.is_empty() {
-        return Ok(());
-    }
-    let loopback = inside.device(&IfName::new("lo")?).await?;
-    let route = |vip: &IpAddr| Some((IpNet::from(*vip), local_route(*vip, links)?.by(&loopback)));
-    let mut missing: BTreeMap<_, _> = vips.keys().filter_map(route).collect();
-    let stale: Vec<_> =
-        found.iter().filter(|route| !missing.contains_key(&route.destination)).collect();
-    for route in &found {
-        let of = |route: &Route| (route.source, route.mtu, route.link);
-        if missing.get(&route.destination).is_some_and(|wanted| of(wanted) == of(route)) {
-            missing.remove(&route.destination);
-        }
-    }
-    for route in missing.values() {
-        inside.replace_route(route).await?;
-    }
-    for route in stale {
-        inside.delete_route(route).await?;
-    }
-    Ok(())
-}
-
-/// Adds and deletes single local routes of a namespace, over a socket that stays open.
-#[derive(Debug)]
-pub(super) struct LocalRoutes {
-    inside: Netlink,
-    loopback: Device,
-}
-
-impl LocalRoutes {
-    pub(super) async fn open(netns: &Netns) -> Result<Self, IpvsFault> {
-        let inside = Netlink::open(netns)?;
-        Ok(Self { loopback: inside.device(&IfName::new("lo")?).await?, inside })
-    }
-
-    /// Adds the route of a virtual IP if it `exists`, or else deletes it.
-    pub(super) async fn set(
-        &self,
-        vip: IpAddr,
-        exists: bool,
-        links: &[TaskLink],
-    ) -> Result<(), NetlinkError> {
-        match local_route(vip, links).map(|route| route.by(&self.loopback)) {
-            Some(route) if exists => self.inside.replace_route(&route).await,
-            Some(route) => self.inside.delete_route(&route).await,
-            None => Ok(()),
-        }
-    }
-}
-
-fn local_route(vip: IpAddr, links: &[TaskLink]) -> Option<Route> {
-    let (own, mtu) = links.iter().find_map(|link| Some((link.source_for(vip)?, link.mtu)))?;
-    let route = Route::to(IpNet::from(vip)).kind(RouteKind::Local).table(TABLE_LOCAL);
-    Some(route.source(own).mtu(mtu))
 }
 
 #[cfg(test)]

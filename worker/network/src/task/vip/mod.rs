@@ -15,6 +15,7 @@ mod callers;
 mod flows;
 mod ipvs;
 mod ipvs_services;
+mod local_routes;
 mod marks;
 mod nftables;
 mod plan;
@@ -27,7 +28,7 @@ pub use balancer::{Balancer, update_balancers};
 pub use balancer_status::balancer_status;
 pub use callers::Callers;
 pub use ipvs::IpvsFault;
-pub(super) use ipvs::sync_local_routes;
+pub(super) use local_routes::sync_local_routes;
 pub use task_vips::TaskVips;
 
 use crate::rules::Ruleset;
