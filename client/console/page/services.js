@@ -123,6 +123,7 @@ export function service(target, tab) {
     ['variables', () => withRemote(path, (own) => variables(found, own))],
     ['spec', () => withRemote(path, settings)],
   ]);
+  const firstIn = (wanted) => tasks.filter((task) => task.state === wanted).sort(byHealth)[0];
   return {
     title: found.name,
     aside: [state(found.health, stopped ? counts(found) : `${counts(found)}, ${STATES[found.health]}`), buttons(found, [
@@ -132,7 +133,7 @@ export function service(target, tab) {
       found.has_previous && ['Roll back', rollBack],
       !stopped && ['Stop', stop],
       ['Remove', remove('service')],
-    ], shellButton(tasks.filter((task) => task.state === 'running').sort(byHealth)[0]))],
+    ], shellButton(firstIn('running') ?? firstIn('starting')))],
     content: [tabs('services', target, tab, [...views.keys()]), (views.get(tab) ?? views.get('status'))()],
   };
 }

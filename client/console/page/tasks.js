@@ -68,7 +68,7 @@ export function task(target, tab) {
   const outdated = found.health === 'past' ? 'an earlier one' : 'outdated; waiting to be replaced';
   return {
     title: found.name,
-    aside: [state(found.health, condition(found)), condition(found) === 'running' && buttons(found, [], shellButton(found))],
+    aside: [state(found.health, condition(found)), ['running', 'starting'].includes(condition(found)) && buttons(found, [], shellButton(found))],
     content: [
       message(found) && h(`p.says${found.health === 'bad' ? '' : '.calm'}`, { 'data-key': 'says' }, prose(message(found))),
       found.health !== 'past' && gaps((node) => node === found.node),

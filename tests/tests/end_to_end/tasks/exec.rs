@@ -346,6 +346,27 @@ fn permissions_are_enforced_and_audited(
     Ok(())
 }
 
+/// A container whose health check never passes stays starting, and is entered by each of its names.
+fn a_task_is_entered_before_it_is_healthy(
+    cluster: &Cluster,
+    workstation: &Workstation,
+) -> anyhow::Result<()> {
+    let create = "service create -d --name sick --constraint node.hostname==n3 --image box:1 \
+        --health-cmd false --health-start-period 1h --stop-grace-period 1s -- sleep 100000";
+    workstation.ok(&Vec::from_iter(create.split_whitespace()))?;
+    let enter = |target: &str| workstation.ok(&["exec", target, "--", "sh", "-c", "echo inside"]);
+    cluster.wait("a command to run in sick.1", || enter("sick.1").ok())?;
+    let id = workstation.ok(&["service", "ps", "-q", "sick"])?;
+    for target in ["sick", "sick.1", id.trim()] {
+        assert_eq!(enter(target)?, "inside\n", "{target}");
+    }
+    workstation.ok(&["cp", "sick.1:/etc/hosts", "sick-hosts"])?;
+    assert!(fs::read_to_string(workstation.path("sick-hosts"))?.contains("localhost"));
+    assert!(cluster.running("sick")?.is_empty(), "it has passed its health check");
+    workstation.ok(&["service", "rm", "sick"])?;
+    Ok(())
+}
+
 #[test]
 fn remote_users_exec_into_tasks_on_any_node() -> anyhow::Result<()> {
     let (cluster, docker) = start_cluster("exec")?;
@@ -365,6 +386,7 @@ fn remote_users_exec_into_tasks_on_any_node() -> anyhow::Result<()> {
     a_terminal_follows_its_size(&workstation, &["exec", "-it", "web.1", "--", "sh"])?;
     ports_are_forwarded(&cluster, &workstation)?;
     permissions_are_enforced_and_audited(&cluster, &workstation)?;
+    a_task_is_entered_before_it_is_healthy(&cluster, &workstation)?;
     cluster.first_manager().weft_ok(&["service", "rm", "box"])?;
     cluster.wait("the container to be removed", || {
         docker.run(&["ps", "-aq"]).ok()?.is_empty().then_some(())

@@ -27,7 +27,9 @@ use weft_proto::wire::access_frame::Kind;
 use weft_proto::wire::dispatcher_client::DispatcherClient;
 use weft_proto::{TaskId, wire};
 use weft_runtime::access::{Ending, access_of};
-use weft_runtime::{AccessError, FilesRequest, OpenProgram, Runtime, connect_to_port};
+use weft_runtime::{
+    AccessError, FilesRequest, OpenProgram, Runtime, TaskObservation, connect_to_port,
+};
 
 /// Maximum number of open streams on a node: commands, transfers, and forwarded connections.
 const MAX_OPEN: usize = 256;
@@ -161,6 +163,14 @@ async fn start(down: &mut Streaming<AccessFrame>) -> Result<wire::AccessStart, S
 async fn open(runtime: &dyn Runtime, start: wire::AccessStart) -> Result<OpenProgram, AccessError> {
     let task: TaskId = start.target.parse().map_err(AccessError::new)?;
     let order = AccessOperation::try_from(start).map_err(AccessError::new)?;
+    // To a manager, such a task looks like one that waits for its health check.
+    let is_unstarted = matches!(
+        runtime.observe().get(&task),
+        Some(TaskObservation::Prepared | TaskObservation::Starting)
+    );
+    if is_unstarted && order != AccessOperation::Attach {
+        return Err(AccessError::new("the task has not been started yet"));
+    }
     let files = match order {
         AccessOperation::Exec(order) => return access_of(runtime, task)?.exec(task, &order).await,
         AccessOperation::Attach => return access_of(runtime, task)?.attach(task).await,
@@ -174,4 +184,31 @@ async fn open(runtime: &dyn Runtime, start: wire::AccessStart) -> Result<OpenPro
         }
     };
     access_of(runtime, task)?.files(task, &files).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture::task_id;
+    use weft_proto::access::ExecSpec;
+    use weft_runtime::TaskLaunch;
+    use weft_runtime::fake::FakeRuntime;
+
+    #[tokio::test]
+    async fn only_its_own_client_is_let_into_a_task_that_has_not_been_started() {
+        let (runtime, command) = (FakeRuntime::new(), vec!["true".to_owned()]);
+        runtime.prepare(TaskLaunch::new(task_id(1), command.clone())).await.unwrap();
+        let exec = AccessOperation::Exec(ExecSpec { command, ..ExecSpec::default() });
+        let copy = AccessOperation::ReadFiles { path: "/etc".to_owned(), prefix: String::new() };
+        let connect = AccessOperation::Connect { port: 80, ticket: "x".to_owned() };
+        for (order, is_refused) in
+            [(&exec, true), (&copy, true), (&connect, true), (&AccessOperation::Attach, false)]
+        {
+            let start =
+                wire::AccessStart { target: task_id(1).to_string(), kind: Some(order.into()) };
+            // The fake runtime fails what gets through to it.
+            let error = open(&runtime, start).await.unwrap_err().to_string();
+            assert_eq!(error.contains("has not been started yet"), is_refused, "{error}");
+        }
+    }
 }

@@ -12,7 +12,7 @@ use futures::StreamExt;
 use revocation::{CallerPermissions, check_permitted};
 use std::sync::Arc;
 use std::time::Duration;
-use target::{check_node, running_task, waiting_task};
+use target::{check_node, started_task, waiting_task};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 use tokio_stream::wrappers::ReceiverStream;
@@ -222,9 +222,9 @@ impl ControlService {
     }
 }
 
-/// Finds a running task, and checks that its node supports access.
+/// Finds a started task, and checks that its node supports access.
 fn find(state: &State, scope: &Scope, target: &str) -> RpcResult<(Arc<Task>, NodeId)> {
-    let task = running_task(state, scope, target)?;
+    let task = started_task(state, scope, target)?;
     let node = check_node(state, &task)?;
     Ok((task, node))
 }

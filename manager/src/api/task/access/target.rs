@@ -1,4 +1,4 @@
-//! Resolves a user's target to a running task. Pure.
+//! Resolves a user's target to a task that can be entered. Pure.
 
 use crate::api::task::logs::{better_error, find_task};
 use std::sync::Arc;
@@ -10,12 +10,15 @@ use weft_proto::NodeId;
 use weft_proto::object::{NodeState, Task};
 use weft_proto::task_state::TaskState;
 
-fn runs(task: &Task) -> bool {
-    task.status.state == TaskState::Running && !task.status.is_held()
+/// Checks whether a task's program may be running, healthy or not. A task is also starting in the moments
+/// before its program does, which only its node can tell.
+fn is_started(task: &Task) -> bool {
+    let is_starting = task.status.state == TaskState::Starting && task.replaces.is_none();
+    (is_starting || task.status.state == TaskState::Running) && !task.status.is_held()
 }
 
-/// Finds a running task: any of a service, the one of a slot (`web.2`), or one by its ID.
-pub(super) fn running_task(
+/// Finds a started task: any of a service, the one of a slot (`web.2`), or one by its ID.
+pub(super) fn started_task(
     state: &State,
     scope: &Scope,
     target: &str,
@@ -24,16 +27,20 @@ pub(super) fn running_task(
         Ok(service) => service,
         Err(no_service) => return single_task(state, scope, target, no_service),
     };
-    let tasks = task::list(state, Some(service.id), None);
-    let mut running: Vec<_> = tasks.into_iter().filter(|task| runs(task)).collect();
-    // Prefer tasks on reachable nodes; the stable sort keeps the order of slots.
-    running.sort_by_key(|task| !is_up(state, task));
-    running.into_iter().next().ok_or_else(|| {
+    choose(state, task::list(state, Some(service.id), None)).ok_or_else(|| {
         let name = &service.spec.name;
         ApiError::NotRunning(format!(
             "no task of service {name} runs: see \"weft service ps {name}\""
         ))
     })
+}
+
+/// Chooses the first started task, preferring those that can be reached, and then those that are ready.
+fn choose(state: &State, tasks: Vec<Arc<Task>>) -> Option<Arc<Task>> {
+    tasks
+        .into_iter()
+        .filter(|task| is_started(task))
+        .min_by_key(|task| (!is_up(state, task), task.status.state != TaskState::Running))
 }
 
 fn is_up(state: &State, task: &Task) -> bool {
@@ -48,20 +55,29 @@ fn single_task(
     no_service: ApiError,
 ) -> Result<Arc<Task>, ApiError> {
     // While a slot is updated, it may have two: one that starts, and one that runs.
-    let mut named = task::list(state, None, None)
-        .into_iter()
-        .filter(|task| task.name() == target && runs(task) && task::in_scope(state, scope, task));
-    if let Some(task) = named.next() {
+    let mut named = task::list(state, None, None);
+    named.retain(|task| task.name() == target && task::in_scope(state, scope, task));
+    if let Some(task) = choose(state, named) {
         return Ok(task);
     }
     let id = find_task(state, scope, target).map_err(|error| better_error(no_service, error))?;
     let task = state.task(id).ok_or(ApiError::CreatedButRemoved("task"))?;
-    if !runs(task) {
-        let (name, now) = (task.name(), task.status.state);
-        let reason = format!("{name} does not run: its state is {now}");
-        return Err(ApiError::NotRunning(reason));
+    if !is_started(task) {
+        return Err(ApiError::NotRunning(refusal(task)));
     }
     Ok(Arc::clone(task))
+}
+
+/// Says why a task has no program to enter.
+fn refusal(task: &Task) -> String {
+    let (name, service, now) = (task.name(), &task.service_name, task.status.state);
+    if now.is_terminal() {
+        format!("{name} does not run: its state is {now}")
+    } else if task.status.is_held() {
+        format!("{name} does not run: its container was stopped")
+    } else {
+        format!("{name} has not been started yet: see \"weft service ps {service}\"")
+    }
 }
 
 /// Finds a task that was created for a client, and its node. Only the node knows whether the task
@@ -113,7 +129,7 @@ mod tests {
     }
 
     fn found(target: &str) -> Result<weft_proto::TaskId, String> {
-        running_task(&world(), &Scope::Root, target)
+        started_task(&world(), &Scope::Root, target)
             .map(|task| task.id)
             .map_err(|error| error.to_string())
     }
@@ -122,7 +138,53 @@ mod tests {
     fn a_task_whose_container_is_stopped_does_not_run() {
         let mut held = task(1, &service(1, 1)).state(TaskState::Running);
         held.status.reason = Some(weft_proto::reason::TaskReason::Stopped);
-        assert!(!runs(&held));
+        assert!(!is_started(&held));
+        assert_eq!(refusal(&held), "svc1.1 does not run: its container was stopped");
+    }
+
+    /// Resolves a target among these tasks of service 1. Node 1 is up, and node 2 is down.
+    fn found_among(tasks: &[Task], target: &str) -> Result<weft_proto::TaskId, String> {
+        let mut dead = node(2);
+        dead.status.state = NodeState::Down;
+        let mut objects: Vec<Object> = tasks.iter().cloned().map(Object::from).collect();
+        objects.extend([service(1, 2).into(), node(1).into(), dead.into()]);
+        started_task(&state(objects), &Scope::Root, target)
+            .map(|task| task.id)
+            .map_err(|error| error.to_string())
+    }
+
+    fn starting(number: u128) -> Task {
+        task(number, &service(1, 2)).on(&node(1)).state(TaskState::Starting)
+    }
+
+    #[test]
+    fn a_task_that_has_not_passed_its_health_check_can_be_entered() {
+        for target in ["svc1", "svc1.1", task_id(1).as_str()] {
+            assert_eq!(found_among(&[starting(1)], target), Ok(task_id(1)), "{target}");
+        }
+    }
+
+    #[test]
+    fn a_starting_task_is_chosen_only_if_no_running_one_can_be_reached() {
+        let running = |number| starting(number).state(TaskState::Running);
+        let tasks = [starting(1), starting(2).slot(2), running(3).slot(2), starting(4).slot(2)];
+        assert_eq!(found_among(&tasks, "svc1"), Ok(task_id(3)));
+        assert_eq!(found_among(&tasks, "svc1.2"), Ok(task_id(3)));
+        assert_eq!(found_among(&tasks, "svc1.1"), Ok(task_id(1)));
+        assert_eq!(found_among(&tasks, task_id(4).as_str()), Ok(task_id(4)));
+
+        let tasks = [running(1).on(&node(2)), starting(2)];
+        for target in ["svc1", "svc1.1"] {
+            assert_eq!(found_among(&tasks, target), Ok(task_id(2)), "{target}");
+        }
+    }
+
+    #[test]
+    fn a_task_that_waits_for_the_one_it_replaces_is_refused() {
+        let tasks = [starting(1), Task { replaces: Some(task_id(1)), ..starting(2) }];
+        assert_eq!(found_among(&tasks, "svc1.1"), Ok(task_id(1)));
+        let error = found_among(&tasks, task_id(2).as_str()).unwrap_err();
+        assert!(error.contains("svc1.1 has not been started yet"), "{error}");
     }
 
     #[test]
@@ -135,7 +197,9 @@ mod tests {
     #[test]
     fn stopped_or_unknown_target_is_reported() {
         assert!(found("svc2").unwrap_err().contains("no task of service svc2 runs"));
-        assert!(found("svc2.1").unwrap_err().contains("svc2.1 does not run"));
+        assert!(found("svc2.1").unwrap_err().contains("svc2.1 has not been started yet"));
+        let ended = found_among(&[starting(1).state(TaskState::Failed)], "svc1.1");
+        assert!(ended.unwrap_err().contains("svc1.1 does not run: its state is failed"));
         assert!(found("nothing").unwrap_err().contains("there is no service"));
     }
 
@@ -143,7 +207,7 @@ mod tests {
     fn tasks_of_another_stack_do_not_exist() {
         let shop = Scope::stack("shop".parse().unwrap());
         for target in ["svc1", "svc1.1", task_id(1).as_str()] {
-            assert!(running_task(&world(), &shop, target).is_err(), "{target}");
+            assert!(started_task(&world(), &shop, target).is_err(), "{target}");
         }
     }
 }
