@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use weft_deploy::progress::Progress;
-use weft_proto::object::Node;
+use weft_proto::object::{Node, Task};
+use weft_proto::task_state::TaskState;
 
 /// Names of tasks that are not known to have ended, by the host name of their node.
 #[derive(Debug, Default)]
@@ -13,6 +14,22 @@ pub(super) struct UnreachedTasks(BTreeMap<String, Vec<String>>);
 impl UnreachedTasks {
     pub(super) fn add(&mut self, node: &Node, task: String) {
         self.0.entry(node.description.hostname.clone()).or_default().push(task);
+    }
+
+    /// Adds those `tasks` of a node that is down which may still run: it was given them, and has not
+    /// reported their end.
+    pub(super) fn add_alive<'a>(&mut self, node: &Node, tasks: impl IntoIterator<Item = &'a Task>) {
+        for task in tasks {
+            let state = task.status.state;
+            if state >= TaskState::Assigned && !state.is_terminal() {
+                self.add(node, task.name());
+            }
+        }
+    }
+
+    /// Returns the host names of the nodes, as a command takes them.
+    pub(super) fn hostnames(&self) -> String {
+        Vec::from_iter(self.0.keys().map(String::as_str)).join(" ")
     }
 
     pub(super) fn is_empty(&self) -> bool {

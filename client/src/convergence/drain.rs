@@ -1,5 +1,6 @@
 //! Waits until drained nodes can be rebooted.
 
+use crate::convergence::down_nodes::UnreachedTasks;
 use crate::convergence::drain_dns::{self, InDns};
 use crate::{Client, Control, is_transient};
 use anyhow::bail;
@@ -27,8 +28,8 @@ const MAX_LISTED_TASKS: usize = 3;
 /// warnings about the effect of a reboot.
 ///
 /// # Errors
-/// A later command has ended the drain, or the nodes are not safe to reboot within `limit`. Transient
-/// errors are shown and retried.
+/// A later command has ended the drain, tasks may still run on a node that is down, or the nodes are not
+/// safe to reboot within `limit`. Transient errors are shown and retried.
 pub async fn watch(
     client: &Client,
     limit: Duration,
@@ -100,7 +101,7 @@ enum Blocker {
 
 async fn blocker(client: &Client, nodes: &[Node]) -> anyhow::Result<Blocker> {
     let listed = client.read(&wire::ListNodesRequest::default(), Control::list_nodes).await?;
-    let mut warnings = Vec::new();
+    let mut unreached = UnreachedTasks::default();
     for node in nodes {
         let host = &node.description.hostname;
         let Some(now) = listed.nodes.iter().find(|it| it.id == node.id.as_str()) else {
@@ -109,16 +110,22 @@ async fn blocker(client: &Client, nodes: &[Node]) -> anyhow::Result<Blocker> {
         if now.spec.as_ref().is_some_and(|it| it.availability() != wire::Availability::Drain) {
             bail!("{host} is not drained: a later command has ended the drain");
         }
-        if now.status.as_ref().is_some_and(|it| it.state() == wire::NodeState::Down) {
-            warnings
-                .push(format!("{host} is down, so it cannot report that its tasks have stopped"));
-            continue;
-        }
         let tasks = tasks(client, node).await?;
-        if !tasks.is_empty() {
+        if now.status.as_ref().is_some_and(|it| it.state() == wire::NodeState::Down) {
+            unreached.add_alive(node, &tasks);
+        } else if !tasks.is_empty() {
             return Ok(Blocker::Tasks(left(host, &tasks)));
         }
     }
+    if !unreached.is_empty() {
+        bail!(
+            "the drain stays in force, but tasks on nodes that are down may still run: \
+             {unreached}; repeat the drain once the nodes are back, or switch the machines off and \
+             run \"weft node rm --force {}\"",
+            unreached.hostnames()
+        );
+    }
+    let mut warnings = Vec::new();
     match drain_dns::find(client, nodes).await? {
         Some(InDns::Leaving(reason)) => return Ok(Blocker::Dns { reason, is_stuck: false }),
         Some(InDns::Stuck(reason)) => return Ok(Blocker::Dns { reason, is_stuck: true }),
@@ -196,8 +203,11 @@ async fn tasks(client: &Client, node: &Node) -> anyhow::Result<Vec<Task>> {
 mod tests {
     use super::*;
     use crate::RequestError;
+    use crate::fake::FakeCluster;
     use tonic::Status;
-    use weft_proto::fixture::web;
+    use weft_proto::fixture::{self, TaskFixture, web};
+    use weft_proto::object::NodeState;
+    use weft_proto::spec::Availability;
     use weft_proto::task_state::TaskState;
 
     #[test]
@@ -218,6 +228,37 @@ mod tests {
         assert_eq!(one, "n4: 1 task left: web.1 (serving until its replacement is running)");
         let all = left("n4", &[first, task(2), task(3), task(4)]);
         assert!(all.ends_with("web.2, web.3 and 1 more"), "{all}");
+    }
+
+    /// Waits for the drain of n2, which is down and has one task in this state.
+    async fn drain_of_down_node(state: TaskState) -> Result<Vec<String>, String> {
+        let mut down = fixture::node(2);
+        down.spec.availability = Availability::Drain;
+        down.status.state = NodeState::Down;
+        let task = fixture::task(1, &fixture::service(1, 1)).on(&down).state(state);
+        let (nodes, tasks) = (vec![wire::Node::from(&down)], vec![wire::Task::from(&task)]);
+        let fake = FakeCluster::default()
+            .returns("ListNodes", &wire::ListNodesResponse { nodes, ..Default::default() })
+            .returns("ListTasks", &wire::ListTasksResponse { tasks, ..Default::default() })
+            .returns("ListDnsNames", &wire::ListDnsNamesResponse::default());
+        let client = Client::new(fake.channel());
+        watch(&client, Duration::ZERO, &[down], |_| {}).await.map_err(|it| it.to_string())
+    }
+
+    #[tokio::test]
+    async fn a_drain_fails_while_a_task_may_still_run_on_a_node_that_is_down() {
+        for state in [TaskState::Assigned, TaskState::Running] {
+            let error = drain_of_down_node(state).await.unwrap_err();
+            assert!(error.contains("may still run: svc1.1 on n2"), "{error}");
+            assert!(error.contains("weft node rm --force n2"), "{error}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_node_that_is_down_is_drained_if_none_of_its_tasks_can_run() {
+        for state in [TaskState::Pending, TaskState::Shutdown] {
+            assert_eq!(drain_of_down_node(state).await, Ok(Vec::new()), "{state}");
+        }
     }
 
     /// Returns what prevents the first `going` managers from being rebooted.

@@ -145,15 +145,11 @@ fn conclude(
 /// Finds the tasks on nodes that are down which would otherwise be stopped or replaced.
 fn unreached_tasks(service: &Service, tasks: &[Task], nodes: &[Node]) -> UnreachedTasks {
     let wants_none = progress::slots(service) == Some(0);
+    let has_to_stop = |task: &&Task| wants_none || !service.spec.task.keeps_tasks_of(&task.spec);
     let mut unreached = UnreachedTasks::default();
     for node in nodes.iter().filter(|node| node.status.state == NodeState::Down) {
-        let alive = tasks
-            .iter()
-            .filter(|task| task.node == Some(node.id) && !task.status.state.is_terminal());
-        for task in alive.filter(|task| wants_none || !service.spec.task.keeps_tasks_of(&task.spec))
-        {
-            unreached.add(node, task.name());
-        }
+        let on_node = tasks.iter().filter(|task| task.node == Some(node.id));
+        unreached.add_alive(node, on_node.filter(has_to_stop));
     }
     unreached
 }
