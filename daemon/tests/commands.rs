@@ -7,6 +7,8 @@ mod data;
 #[path = "commands/every_command.rs"]
 mod every_command;
 mod fake;
+#[path = "commands/network_order.rs"]
+mod network_order;
 #[path = "commands/secret_variables.rs"]
 mod secret_variables;
 #[path = "commands/stack_check.rs"]

@@ -261,6 +261,10 @@ const NEW_FIELDS: &[(&str, Uses)] = &[
         "ReleaseStep.keeps_replicas",
         |object| matches!(object, Object::Release(it) if it.services.iter().any(|step| step.keeps_replicas)),
     ),
+    ("ReleaseStep.keeps_network_order", |object| {
+        let keeps = |step: &ReleaseStep| step.keeps_network_order;
+        matches!(object, Object::Release(it) if it.services.iter().any(keeps))
+    }),
     ("ReleaseStep.keeps_versions", |object| {
         let keeps = |step: &ReleaseStep| !step.keeps_versions.is_empty();
         matches!(object, Object::Release(it) if it.services.iter().any(keeps))

@@ -90,7 +90,7 @@ mod tests {
             dialect: None,
             failure_action: None,
             states_replicas: false,
-            orders_networks: false,
+            network_priorities: std::collections::BTreeMap::new(),
             monitor: None,
             build: None,
             gaps: Vec::new(),

@@ -88,6 +88,7 @@ fn wire_step(step: &ReleaseStep) -> wire::ReleaseStep {
         awaited: step.awaited,
         keeps_digest: step.keeps_digest,
         keeps_replicas: step.keeps_replicas,
+        keeps_network_order: step.keeps_network_order,
         keeps_versions: step.keeps_versions.iter().map(ToString::to_string).collect(),
         rolls_back: step.rolls_back,
         one_shot: step.one_shot,
@@ -121,6 +122,7 @@ fn read_step(wire: wire::ReleaseStep) -> Result<ReleaseStep, ConvertError> {
         awaited: wire.awaited,
         keeps_digest: wire.keeps_digest,
         keeps_replicas: wire.keeps_replicas,
+        keeps_network_order: wire.keeps_network_order,
         keeps_versions: wire
             .keeps_versions
             .iter()

@@ -84,6 +84,8 @@ pub struct ReleaseStep {
     pub keeps_digest: bool,
     /// The file sets no number of replicas. It keeps whichever the service has when its turn comes.
     pub keeps_replicas: bool,
+    /// The file gives its networks no order. It keeps whichever the service has when its turn comes.
+    pub keeps_network_order: bool,
     /// The secrets and configs that were named without data. It keeps whichever versions of them are
     /// in use when its turn comes.
     pub keeps_versions: BTreeSet<SecretOrConfigId>,
@@ -314,6 +316,7 @@ impl ReleaseStep {
             awaited: false,
             keeps_digest: false,
             keeps_replicas: false,
+            keeps_network_order: false,
             keeps_versions: BTreeSet::new(),
             rolls_back: false,
             monitor: Duration::ZERO,

@@ -26,6 +26,18 @@ impl ServiceSpec {
         if as_before == *old { as_before } else { self }
     }
 
+    /// Puts the networks that `old` has too in its order, and the others after them. This is for
+    /// requests that list networks in no particular order, which must not change `eth0`.
+    pub fn keep_network_order_of(&mut self, old: &ServiceSpec) {
+        let place = |net: &NetworkRef| {
+            old.task.networks.iter().position(|had| had.id == net.id).unwrap_or(usize::MAX)
+        };
+        // Writing to the task spec copies it.
+        if !self.task.networks.is_sorted_by_key(place) {
+            self.task.networks.sort_by_key(place);
+        }
+    }
+
     /// Returns this spec with another count of forced updates.
     #[must_use]
     pub fn with_force_update(&self, count: u64) -> ServiceSpec {
@@ -36,8 +48,7 @@ impl ServiceSpec {
 }
 
 impl TaskSpec {
-    /// See [`ServiceSpec::written_like`]. Networks keep their order even if others are added or
-    /// removed, since it determines which one is `eth0`.
+    /// See [`ServiceSpec::written_like`].
     fn written_like(mut self, old: &TaskSpec) -> TaskSpec {
         keep(&mut self.env, &old.env, variables);
         keep(&mut self.constraints, &old.constraints, conditions);
@@ -61,8 +72,6 @@ impl TaskSpec {
         if self.image.is_some() == old.image.is_some() && dir(&self) == dir(old) {
             self.working_dir.clone_from(&old.working_dir);
         }
-        let place = |id: NetworkId| old.networks.iter().position(|net| net.id == id);
-        self.networks.sort_by_key(|net| place(net.id).unwrap_or(usize::MAX));
         self
     }
 
@@ -141,12 +150,11 @@ fn levels(preferences: &[SpreadPreference]) -> Vec<String> {
     keys
 }
 
-fn attachments(
-    networks: &[NetworkRef],
-) -> BTreeMap<NetworkId, (BTreeSet<DnsName>, Option<IpAddr>)> {
+/// The order of aliases does not matter. That of networks does: the first one is `eth0`.
+fn attachments(networks: &[NetworkRef]) -> Vec<(NetworkId, BTreeSet<DnsName>, Option<IpAddr>)> {
     let attachment = |net: &NetworkRef| {
         let aliases = net.aliases.iter().cloned().collect();
-        (net.id, (aliases, net.address))
+        (net.id, aliases, net.address)
     };
     networks.iter().map(attachment).collect()
 }

@@ -39,6 +39,8 @@ fn rewritten(mut spec: ServiceSpec) -> impl Strategy<Value = (ServiceSpec, Servi
 proptest! {
     #[test]
     fn what_means_the_same_is_no_change((spec, other) in service_spec().prop_flat_map(rewritten)) {
+        let mut other = other;
+        other.keep_network_order_of(&spec);
         prop_assert_eq!(other.written_like(&spec), spec);
     }
 
@@ -92,10 +94,22 @@ fn tasks_adopt_settings_that_their_process_never_sees() {
     assert!(!keeps(|spec| spec.force_update = 1));
 }
 
+fn on_networks(numbers: &[u128]) -> ServiceSpec {
+    let mut spec = crate::fixture::service(1, 1).spec;
+    spec.task.networks = numbers.iter().copied().map(network).collect();
+    spec
+}
+
 #[test]
 fn an_added_network_comes_after_the_existing_ones() {
-    let (old, new) = changed(|spec| spec.networks = vec![network(3), network(2), network(1)]);
-    let ids = |spec: &TaskSpec| spec.networks.iter().map(|net| net.id).collect::<Vec<_>>();
-    let expected = [1, 2, 3].map(|n| network(n).id);
-    assert_eq!(ids(&new.written_like(&old)), expected);
+    let mut new = on_networks(&[3, 2, 1]);
+    new.keep_network_order_of(&on_networks(&[1, 2]));
+    assert_eq!(new, on_networks(&[1, 2, 3]));
+}
+
+#[test]
+fn another_order_of_networks_is_a_change_that_replaces_tasks() {
+    let (old, new) = (on_networks(&[1, 2]), on_networks(&[2, 1]));
+    assert_eq!(new.clone().written_like(&old), new);
+    assert!(!new.task.keeps_tasks_of(&old.task));
 }

@@ -135,7 +135,8 @@ async fn a_stack_that_is_deployed_again_changes_nothing() {
     let second = prepared(&services);
     deploy(&second).await;
     let requests: Vec<wire::UpdateServiceRequest> = second.requests("UpdateService");
-    let again = stored(requests[0].spec.clone().unwrap());
+    let mut again = stored(requests[0].spec.clone().unwrap());
+    again.keep_network_order_of(&created);
     assert_eq!(again.written_like(&created), created);
 }
 

@@ -27,6 +27,7 @@ use crate::service::build::Build;
 use crate::service::depends_on::Dependency;
 use crate::service::gpus::Devices;
 use crate::{labels, secrets_and_configs};
+use std::collections::BTreeMap;
 use std::time::Duration;
 use weft_proto::spec::{CONTAINER_NAME_LABEL, FailureAction, SecretOrConfigKind};
 use weft_proto::wire;
@@ -55,8 +56,9 @@ pub struct Service {
     pub gpus_as_generic: Option<wire::GenericResource>,
     /// The file sets its number of replicas.
     pub states_replicas: bool,
-    /// The file gives one of its networks a priority.
-    pub orders_networks: bool,
+    /// The `gw_priority` and the `priority` of those networks that have one, by their names in the
+    /// cluster.
+    pub network_priorities: BTreeMap<String, [i64; 2]>,
     /// The `failure_action` that its `update_config` states.
     pub failure_action: Option<FailureAction>,
     /// The `monitor` that its `update_config` states.
@@ -155,7 +157,7 @@ pub(crate) fn read(entry: Field<'_>, scope: &Scope<'_>) -> Option<Service> {
     devices.read_runtime(&mut fields, &task.env);
     task.reserved_generic.extend(devices.generic);
     task.options.get_or_insert_default().gpus = devices.gpus;
-    network_attachments::read(&mut fields, entry.name, scope, &mut spec);
+    let network_priorities = network_attachments::read(&mut fields, entry.name, scope, &mut spec);
     publish(&mut fields, &mut spec);
     spec.labels = labels::of_stack(std::mem::take(&mut spec.labels), scope.stack);
     spec.labels.push(label(IMAGE_LABEL, image.unwrap_or_default()));
@@ -177,7 +179,7 @@ pub(crate) fn read(entry: Field<'_>, scope: &Scope<'_>) -> Option<Service> {
         after: after.unwrap_or_default(),
         awaited,
         states_replicas: stated.replicas,
-        orders_networks: network_attachments::has_priorities(entry),
+        network_priorities,
         failure_action: stated.failure_action,
         monitor: stated.monitor,
         dialect,

@@ -4,8 +4,9 @@ use crate::field::{Field, Fields, nearest};
 use crate::networks::{DEFAULT, Network, isolated_key};
 use crate::scope::Scope;
 use crate::shared_network::names_owner;
-use crate::yaml::{Content, Node};
+use crate::yaml::Content;
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use weft_proto::{DnsName, wire};
 
@@ -15,13 +16,13 @@ const PRIORITIES: [&str; 2] = ["gw_priority", "priority"];
 /// The driver option that does what `interface_name` does.
 const INTERFACE_OPTION: &str = "com.docker.network.endpoint.ifname";
 
-/// Reads the networks of service `name` into its spec.
+/// Reads the networks of service `name` into its spec, and returns their priorities.
 pub(crate) fn read(
     fields: &mut Fields<'_>,
     name: &str,
     scope: &Scope<'_>,
     spec: &mut wire::ServiceSpec,
-) {
+) -> BTreeMap<String, [i64; 2]> {
     let dnsrr = spec.endpoint_mode == i32::from(wire::EndpointMode::Dnsrr);
     let mode = fields.get("network_mode");
     let field = fields.get("networks");
@@ -30,29 +31,28 @@ pub(crate) fn read(
         if let Some(field) = field {
             field.reject("the service uses the network of another one: move its networks there");
         }
-        return;
+        return BTreeMap::new();
     }
     if mode.is_some_and(is_host) {
         if let Some(field) = field {
             field.reject("network_mode: host and networks are mutually exclusive: remove one");
         }
         task.options.get_or_insert_default().host_network = true;
-        return;
+        return BTreeMap::new();
     }
     if mode.is_some_and(|mode| mode.node.text() == Some("none")) {
         if let Some(field) = field {
             field.reject("network_mode: none and networks are mutually exclusive: remove one");
         }
         task.networks.extend(attachment(&isolated_key(name), &[], scope));
-        return;
+        return BTreeMap::new();
     }
     let names = own_names(fields, name, scope);
+    let mut priorities = BTreeMap::new();
     let entries: Vec<(&str, Field<'_>, bool)> = match field {
         Some(field) if matches!(field.node.content, Content::Map(_)) => {
             let mut entries = field.named_fields();
-            // The first network is `eth0`, and has the default route. Equal ones keep their order.
-            entries
-                .sort_by_cached_key(|entry| Reverse(PRIORITIES.map(|key| priority(*entry, key))));
+            priorities = sort_by_priority(&mut entries, scope);
             entries.into_iter().map(|entry| (entry.name, entry, true)).collect()
         }
         Some(field) => {
@@ -92,6 +92,7 @@ pub(crate) fn read(
         }
     }
     task.networks = attached;
+    priorities
 }
 
 /// Returns the names that a service has on all of its networks.
@@ -160,10 +161,25 @@ fn options(entry: Field<'_>, dnsrr: bool, attachment: &mut wire::NetworkAttachme
     fields.finish();
 }
 
-/// Checks whether a service gives one of its networks a priority.
-pub(crate) fn has_priorities(service: Field<'_>) -> bool {
-    let mut networks = service.node.get("networks").into_iter().flat_map(Node::entries);
-    networks.any(|network| PRIORITIES.iter().any(|key| network.value.get(key).is_some()))
+/// Sorts networks if one has a priority: the first is `eth0`, and has the default route. Returns the
+/// priorities by the names that the networks have in the cluster.
+fn sort_by_priority(entries: &mut [Field<'_>], scope: &Scope<'_>) -> BTreeMap<String, [i64; 2]> {
+    let stated: BTreeMap<&str, [i64; 2]> = entries
+        .iter()
+        .map(|entry| (entry.name, PRIORITIES.map(|key| priority(*entry, key))))
+        .filter(|(_, priorities)| *priorities != [0, 0])
+        .collect();
+    if !stated.is_empty() {
+        // Names resolve on the first network that has them, so among equals the stack's own come first.
+        entries.sort_by_key(|entry| {
+            let is_shared = scope.networks.get(entry.name).is_some_and(|it| it.external);
+            (Reverse(stated.get(entry.name).copied().unwrap_or_default()), is_shared)
+        });
+    }
+    stated
+        .into_iter()
+        .filter_map(|(key, it)| Some((scope.networks.get(key)?.spec.name.clone(), it)))
+        .collect()
 }
 
 /// Reads one of the [`PRIORITIES`] of a network; 0 by default, as in Compose.

@@ -74,6 +74,16 @@ fn priorities_decide_which_network_is_first() {
 }
 
 #[test]
+fn an_external_network_comes_after_own_ones_of_the_same_priority() {
+    let file = "services: {web: {image: a, networks: {x: null, a: null, z: {priority: 1}}}}\n\
+                networks: {a: null, x: {external: true}, z: {external: true}}";
+    let web = stack(file).unwrap().services.remove(0);
+    assert_eq!(Vec::from_iter(web.network_priorities), [("z".to_owned(), [0, 1])]);
+    let networks = web.spec.task.unwrap().networks;
+    assert_eq!(Vec::from_iter(networks.into_iter().map(|it| it.network_id)), ["z", "shop_a", "x"]);
+}
+
+#[test]
 fn ignored_options_of_a_network_get_a_hint() {
     for (option, hint) in [
         ("interface_name: wan", "interface_name is ignored"),

@@ -123,8 +123,8 @@ pub(super) fn check_step(
     Some(failed)
 }
 
-/// Gives a step the replicas and the digest that it keeps. They are no change of the release, so its
-/// rollback keeps them too.
+/// Gives a step the replicas, the digest and the order of networks that it keeps. They are no change of
+/// the release, so its rollback keeps them too.
 pub(super) fn catch_up(step: &mut ReleaseStep, current: &ServiceSpec) {
     // A staged service is written a second time, and a scaling after a step always stays.
     let keeps_replicas = step.keeps_replicas || step.state != StepState::Pending;
@@ -139,6 +139,9 @@ pub(super) fn catch_up(step: &mut ReleaseStep, current: &ServiceSpec) {
         if step.keeps_digest {
             keep_digest(spec, current);
         }
+    }
+    if step.keeps_network_order {
+        step.spec.keep_network_order_of(current);
     }
 }
 

@@ -5,6 +5,7 @@ use crate::image::registry_login;
 use crate::image::registry_login::NewId;
 use crate::release::{meanwhile, members, step_tasks, versions};
 use crate::service;
+use crate::service::NetworkOrder;
 use weft_core::caller::Scope;
 use weft_core::images::registry_logins;
 use weft_core::store::State;
@@ -155,7 +156,8 @@ impl Writer<'_> {
         let is_limited = release.direction() == Direction::UndoAfterFailure
             && state.is_confined(release.stack.as_str());
         let scope = if is_limited { &Scope::stack(release.stack.clone()) } else { self.scope };
-        service::create(state, scope, ServiceId::from_entropy((self.new_id)()), &spec.into())
+        let id = ServiceId::from_entropy((self.new_id)());
+        service::create_as(state, scope, id, &spec.into(), NetworkOrder::AsGiven, false)
     }
 
     fn update(
@@ -186,7 +188,8 @@ impl Writer<'_> {
         }
         // The request still has to ask for the removal of labels.
         members::add_kept_labels(&mut spec, &step.spec);
-        let mut written = service::update(state, self.scope, old.id.as_str(), 0, &(&spec).into())?;
+        let (target, order) = (old.id.as_str(), NetworkOrder::AsGiven);
+        let mut written = service::update_as(state, self.scope, target, 0, &(&spec).into(), order)?;
         // A change of the replicas alone is taken for scaling, which resumes nothing.
         if is_paused(&written.outcome) {
             let scaled = &written.outcome;

@@ -117,6 +117,7 @@ fn read_step(
         awaited: sent.awaited,
         keeps_digest: sent.keeps_digest,
         keeps_replicas: sent.keeps_replicas,
+        keeps_network_order: !sent.orders_networks && spec.task.networks.len() > 1,
         keeps_versions,
         rolls_back: !sent.stays_on_failure,
         monitor: monitor.unwrap_or(cluster.settings.release_monitor()),
@@ -124,9 +125,12 @@ fn read_step(
     };
     if let Some(old) = old {
         meanwhile::catch_up(&mut step, &old.spec);
+    } else if step.keeps_network_order {
+        service::own_networks_first(state, &mut step.spec);
     }
     // Until the upgrade is finalized, it has the number of now, and fails if that changes.
     step.keeps_replicas &= state.is_finalized();
+    step.keeps_network_order &= state.is_finalized();
     Ok(step)
 }
 
@@ -321,6 +325,7 @@ fn is_repeated_by(state: &State, open: &StackRelease, new: &StackRelease) -> boo
             let spec = members::with_current_labels(state, &open.stack, it);
             it.goal == step.goal
                 && it.keeps_replicas == step.keeps_replicas
+                && it.keeps_network_order == step.keeps_network_order
                 && it.keeps_versions == step.keeps_versions
                 && members::restarted_like(&step.spec, &spec) == spec
         })

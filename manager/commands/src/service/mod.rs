@@ -37,6 +37,16 @@ use weft_proto::spec::{HOST_NETWORK, NetworkRef, ServiceSpec, TaskSpec, stack_of
 use weft_proto::time::Timestamp;
 use weft_proto::{NetworkId, ServiceId, wire};
 
+/// Who chooses the order of a service's networks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum NetworkOrder {
+    /// The manager, since clients list them as it suits them. A new service gets those of its own stack
+    /// first, and an existing one keeps its order.
+    Automatic,
+    /// The spec, as that of a release's step.
+    AsGiven,
+}
+
 /// Creates a service with its virtual IPs and published ports. A service that has this ID already
 /// was created by the same request.
 pub fn create(
@@ -45,7 +55,7 @@ pub fn create(
     id: ServiceId,
     spec: &wire::ServiceSpec,
 ) -> Result<Decision<Service>, ApiError> {
-    create_as(state, scope, id, spec, false)
+    create_as(state, scope, id, spec, NetworkOrder::Automatic, false)
 }
 
 /// As [`create`]; the service has no tasks until it is started.
@@ -55,14 +65,16 @@ pub fn create_stopped(
     id: ServiceId,
     spec: &wire::ServiceSpec,
 ) -> Result<Decision<Service>, ApiError> {
-    create_as(state, scope, id, spec, true)
+    create_as(state, scope, id, spec, NetworkOrder::Automatic, true)
 }
 
-fn create_as(
+/// As [`create`], with a choice of the order of its networks.
+pub(crate) fn create_as(
     state: &State,
     scope: &Scope,
     id: ServiceId,
     spec: &wire::ServiceSpec,
+    order: NetworkOrder,
     stopped: bool,
 ) -> Result<Decision<Service>, ApiError> {
     if let Some(created) = state.service(id).filter(|created| scope.has(&created.spec.labels)) {
@@ -72,7 +84,9 @@ fn create_as(
     let docker = spec.docker.as_ref();
     let mut spec = read(state, scope, spec, None)?;
     mount_changes::check(state, scope, id, None, &spec)?;
-    own_networks_first(state, &mut spec);
+    if order == NetworkOrder::Automatic {
+        own_networks_first(state, &mut spec);
+    }
     weft_core::volumes::hostnames::inherit(state, id, &mut spec);
     let admitted = admission::create(state, scope, id, spec, copied.as_deref())?;
     let mut service = Service { stopped, ..orchestrator::created(id, admitted) };
@@ -111,9 +125,24 @@ pub fn update(
     version: u64,
     spec: &wire::ServiceSpec,
 ) -> Result<Decision<Service>, ApiError> {
+    update_as(state, scope, target, version, spec, NetworkOrder::Automatic)
+}
+
+/// As [`update`], with a choice of the order of its networks.
+pub(crate) fn update_as(
+    state: &State,
+    scope: &Scope,
+    target: &str,
+    version: u64,
+    spec: &wire::ServiceSpec,
+    order: NetworkOrder,
+) -> Result<Decision<Service>, ApiError> {
     let old = find_at_version(state, scope, target, version)?;
     let docker = spec.docker.as_ref();
     let mut spec = read(state, scope, spec, Some(&old.spec.task))?;
+    if order == NetworkOrder::Automatic {
+        spec.keep_network_order_of(&old.spec);
+    }
     crate::image::digest::keep_digest(&mut spec, &old.spec);
     if spec.name != old.spec.name {
         return Err(ApiError::Rename(old.spec.name.clone()));
@@ -380,7 +409,7 @@ fn host_network(spec: &mut wire::ServiceSpec, is: impl Fn(&str) -> bool) {
 
 /// Puts the networks of the service's own stack before shared ones, since DNS resolves a name on
 /// the first network that has it.
-fn own_networks_first(state: &State, spec: &mut ServiceSpec) {
+pub(crate) fn own_networks_first(state: &State, spec: &mut ServiceSpec) {
     let Some(stack) = stack_of(&spec.labels).map(str::to_owned) else {
         return;
     };

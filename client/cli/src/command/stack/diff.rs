@@ -2,6 +2,7 @@
 
 use crate::fetch::find_service;
 use crate::render::service::Counts;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use weft_deploy::ownership::Declarations;
 use weft_deploy::plan::{is_paused, is_replaced, takes_over};
@@ -109,8 +110,31 @@ impl Cluster {
         let changes_mode = |old: &&Service| is_replaced(&old.spec, is_job, service.awaited);
         match self.existing(&service.spec.name).filter(changes_mode) {
             Some(old) => ServiceChange::Replace(old),
-            None => self.service(&service.spec),
+            None => self.service(&self.ordered_spec(service)),
         }
+    }
+
+    /// Returns the spec of a service with its networks in the order that they are deployed in, unless
+    /// that contradicts their priorities. Another order replaces the tasks.
+    pub(super) fn ordered_spec(&self, service: &weft_stack::Service) -> wire::ServiceSpec {
+        let mut spec = service.spec.clone();
+        if let Some(old) = self.existing(&service.spec.name)
+            && let Some(task) = &mut spec.task
+        {
+            let place = |attachment: &wire::NetworkAttachment| {
+                let id = self.network(&attachment.network_id)?.id;
+                old.spec.task.networks.iter().position(|had| had.id == id)
+            };
+            let priority = |attachment: &wire::NetworkAttachment| {
+                service.network_priorities.get(&attachment.network_id).copied().unwrap_or_default()
+            };
+            let mut kept = task.networks.clone();
+            kept.sort_by_key(|attachment| place(attachment).unwrap_or(usize::MAX));
+            if kept.is_sorted_by_key(|attachment| Reverse(priority(attachment))) {
+                task.networks = kept;
+            }
+        }
+        spec
     }
 
     /// Returns the spec with which a service is created. One that replaces another has its kept labels.

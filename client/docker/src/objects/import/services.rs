@@ -113,9 +113,10 @@ impl Import<'_> {
         &mut self,
         here: &wire::Service,
         spec: wire::ServiceSpec,
-        wanted: spec::ServiceSpec,
+        mut wanted: spec::ServiceSpec,
     ) -> Result<()> {
         let old = read(&here.spec.clone().unwrap_or_default())?;
+        wanted.keep_network_order_of(&old);
         let wanted = wanted.written_like(&old);
         let name = old.name.to_string();
         if wanted == old {

@@ -66,7 +66,9 @@ impl<'a> Stored<'a> {
         keep_digest(&mut applied, self.wire);
         keep_files(&mut applied, self.wire);
         applied.complete().ok()?;
-        Some(spec::ServiceSpec::try_from(applied).ok()?.written_like(&self.spec))
+        let mut meant = spec::ServiceSpec::try_from(applied).ok()?;
+        meant.keep_network_order_of(&self.spec);
+        Some(meant.written_like(&self.spec))
     }
 
     /// As [`Stored::meaning`], but with the platforms that the JSON claims, even if they were ignored.

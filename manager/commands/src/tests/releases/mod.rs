@@ -7,6 +7,7 @@ mod foreign_work;
 mod history;
 mod large_stacks;
 mod meanwhile;
+mod network_order;
 mod new_volumes;
 mod outcomes;
 mod pacing;

@@ -108,29 +108,7 @@ impl Deployment<'_> {
         if !self.announced.is_empty() && !self.args.dry_run {
             self.cluster.networks = fetch::networks(self.requests.client, "").await?;
         }
-        for hint in stack.services.iter().filter_map(|it| self.kept_network_order(it)) {
-            eprintln!("weft: {hint}");
-        }
         Ok(())
-    }
-
-    /// Returns a hint if priorities ask for another `eth0` than a deployed service has: it keeps the
-    /// order of its networks.
-    fn kept_network_order(&self, service: &weft_stack::Service) -> Option<String> {
-        let wanted = &service.spec.task.as_ref().filter(|_| service.orders_networks)?.networks;
-        let (old, _) = fetch::find_service(&self.cluster.services, &service.spec.name)?;
-        let kept = old.spec.task.networks.iter().find_map(|had| {
-            let mut names = wanted.iter().map(|it| &it.network_id);
-            names.find(|name| self.cluster.network(name).is_some_and(|it| it.id == had.id))
-        })?;
-        let first = &wanted.first()?.network_id;
-        (kept != first).then(|| {
-            format!(
-                "{}: eth0 stays on network {kept}, since a deployed service keeps the order of its \
-                 networks: to have it on {first}, run weft service rm {} and deploy again",
-                service.place, service.spec.name
-            )
-        })
     }
 
     /// Says so if an existing network will not go with the stack.

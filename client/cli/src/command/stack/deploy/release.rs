@@ -170,7 +170,7 @@ impl Deployment<'_> {
         // The fix for a broken image is often pushed under the same tag.
         let resolve_image =
             self.follows_tag(&service.spec) || is_retry && !has_digest(&service.spec);
-        let mut spec = self.cluster.complete_spec(&service.spec, old);
+        let mut spec = self.cluster.complete_spec(&self.cluster.ordered_spec(service), old);
         self.cluster.clear_unsent_versions(&mut spec);
         if resolve_image && old.is_some() {
             clear_digest(&mut spec);
@@ -179,6 +179,7 @@ impl Deployment<'_> {
         Ok(wire::SubmittedService {
             keeps_digest: has_digest(&spec) && !has_digest(&service.spec),
             keeps_replicas: !service.states_replicas && spec.replicated.is_some(),
+            orders_networks: !service.network_priorities.is_empty(),
             seen_version: Some(seen.map_or(0, |seen| seen.meta.version)),
             spec: Some(spec),
             after: service.after.iter().filter_map(|it| dependencies.submitted(it)).collect(),
