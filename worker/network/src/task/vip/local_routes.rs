@@ -86,7 +86,7 @@ async fn add(inside: &Netlink, route: &Route, links: &[TaskLink]) -> Result<(), 
         names.any(|name| has_disabled_ipv6(inside.netns(), &name))
     };
     match inside.replace_route(route).await {
-        Err(error) if error.errno() == Some(Errno::ENETDOWN) => Ok(()),
+        Err(error) if error.errno() == Some(Errno::ENETDOWN as i32) => Ok(()),
         Err(_) if vip.is_ipv6() && is_turned_off() => Ok(()),
         result => result,
     }
