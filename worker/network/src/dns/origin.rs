@@ -9,7 +9,9 @@ use weft_kernel::netns::Netns;
 
 use super::ENGINE_CLIENT_ADDRESS;
 use super::resolv_conf::DNS_PORT;
-use crate::EXT0;
+
+/// How the names of the links begin that Weft gives a task.
+const DIRECT_LINKS: [&str; 2] = ["eth", "ext"];
 
 /// Stands for a resolver on the internet. The address is reserved for examples (RFC 5737).
 const ANY_OUTSIDE_RESOLVER: (Ipv4Addr, u16) = (Ipv4Addr::new(203, 0, 113, 53), DNS_PORT);
@@ -90,7 +92,7 @@ fn check_direct_way_out() -> io::Result<()> {
     let is_direct = getifaddrs()?.any(|link| {
         let address = link.address.and_then(|it| Some(IpAddr::V4(it.as_sockaddr_in()?.ip())));
         address == Some(source)
-            && (link.interface_name == EXT0 || link.interface_name.starts_with("eth"))
+            && DIRECT_LINKS.iter().any(|prefix| link.interface_name.starts_with(prefix))
     });
     if !is_direct {
         return Err(io::Error::other("the task's routes lead into a tunnel"));
