@@ -3,8 +3,9 @@
 use crate::release::verdict::convergence;
 use crate::release::verdict::facts::Facts;
 use weft_deploy::replica::{self, SHORT_LIFE};
-use weft_proto::object::Task;
-use weft_proto::spec::RestartCondition;
+use weft_proto::label::KnownLabel;
+use weft_proto::object::{ReleaseStep, StepAction, Task};
+use weft_proto::spec::{RestartCondition, ServiceSpec};
 use weft_proto::time::Timestamp;
 
 pub(super) fn has_run_long_enough(facts: &Facts<'_>) -> bool {
@@ -19,12 +20,34 @@ pub(super) fn has_run_long_enough(facts: &Facts<'_>) -> bool {
 
 /// Even a change that keeps the tasks, such as that of a route, can break the service.
 fn since_change(facts: &Facts<'_>) -> Option<Timestamp> {
-    facts.step.has_acted().then_some(facts.step.since)
+    may_break(facts.step).then_some(facts.step.since)
+}
+
+/// Checks whether a step has done anything that can make its service fail.
+fn may_break(step: &ReleaseStep) -> bool {
+    let is_harmless = step.action == StepAction::Update
+        && !step.unproven_before
+        && step.before.as_ref().is_some_and(|old| runs_alike(old, &step.spec));
+    step.has_acted() && !is_harmless
+}
+
+/// Checks whether two specs differ at most in the settings of later updates, and in labels that Weft
+/// does not act on.
+fn runs_alike(old: &ServiceSpec, new: &ServiceSpec) -> bool {
+    if old.task != new.task {
+        return false;
+    }
+    let effective = |spec: &ServiceSpec| {
+        let mut spec = ServiceSpec { update: old.update, rollback: old.rollback, ..spec.clone() };
+        spec.labels.retain(|key, _| KnownLabel::ALL.iter().any(|label| label.matches(key)));
+        spec
+    };
+    effective(old) == effective(new)
 }
 
 /// A new task is monitored from when it, or the `first` of its version, became ready.
 fn since_ready(facts: &Facts<'_>, task: &Task, first: Option<Timestamp>) -> Option<Timestamp> {
-    let is_new = facts.step.has_acted() || task.meta.created_at >= facts.step.since;
+    let is_new = may_break(facts.step) || task.meta.created_at >= facts.step.since;
     is_new.then(|| first.map_or(task.status.at, |first| first.min(task.status.at)))
 }
 

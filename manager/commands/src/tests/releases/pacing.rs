@@ -135,3 +135,15 @@ fn dependents_wait_for_the_monitoring_of_a_dependency_whose_mounts_change() {
         assert!(!world.running().contains("web:v2"), "{}", world.running());
     }
 }
+
+#[test]
+fn a_label_is_monitored_only_if_weft_acts_on_it() {
+    let seconds = |key: &str| {
+        let labeled = service("web", "v1", |spec| {
+            spec.labels.insert(key.to_owned(), "shop".to_owned());
+        });
+        seconds_of(vec![plain("web", "v1")], vec![labeled])
+    };
+    let (unknown, known) = (seconds("team"), seconds("weft.quorum"));
+    assert!(unknown < 10 && known >= 15, "{unknown} and {known}");
+}
