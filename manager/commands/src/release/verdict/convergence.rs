@@ -4,6 +4,7 @@ use crate::release::step_tasks;
 use crate::release::verdict::Verdict;
 use crate::release::verdict::facts::Facts;
 use std::time::Duration;
+use weft_core::orchestrator;
 use weft_deploy::progress::Progress;
 use weft_proto::object::{Task, UpdateState};
 use weft_proto::task_state::TaskState;
@@ -38,11 +39,20 @@ fn canaries_run(facts: &Facts<'_>) -> bool {
         && !facts.tasks.iter().any(is_being_replaced)
 }
 
-/// Its dependents need not wait for that, if a failure would undo their steps too.
 pub(super) fn only_last_task_is_monitored(facts: &Facts<'_>) -> bool {
-    facts.update == Some(UpdateState::Updating)
+    facts.update.is_some_and(|update| !update.has_ended())
         && Progress { update_status: None, ..facts.progress.clone() }.is_complete()
-        && facts.overview.is_reversible()
+        && dependents_need_no_verdict(facts)
+}
+
+/// On the way forward, a failure must undo their steps too. On the way back, they follow whatever the
+/// verdict is, so only a service with data is given that time to itself.
+fn dependents_need_no_verdict(facts: &Facts<'_>) -> bool {
+    if facts.release.goes_back() {
+        orchestrator::exclusive_data_of_service(facts.state, facts.service).is_none()
+    } else {
+        facts.update == Some(UpdateState::Updating) && facts.overview.is_reversible()
+    }
 }
 
 fn port_is_closed(facts: &Facts<'_>) -> bool {

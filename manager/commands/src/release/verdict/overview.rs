@@ -58,12 +58,12 @@ impl<'a> Overview<'a> {
         owners.contains(owner)
     }
 
-    /// Checks whether a failure would undo all that the release does, however far it has come.
+    /// Checks whether a failure would undo all that a deployment does, however far it has come.
     pub(super) fn is_reversible(&self) -> bool {
         *self.is_reversible.get_or_init(|| {
             let steps = self.release.steps().iter();
             let mut changes = steps.filter(|it| it.has_acted() || members::changes_spec(it));
-            !self.release.goes_back() && changes.all(|step| can_be_undone(self.state, step))
+            changes.all(|step| can_be_undone(self.state, step))
         })
     }
 }

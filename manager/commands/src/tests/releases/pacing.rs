@@ -147,3 +147,19 @@ fn a_label_is_monitored_only_if_weft_acts_on_it() {
     let (unknown, known) = (seconds("team"), seconds("weft.quorum"));
     assert!(unknown < 10 && known >= 15, "{unknown} and {known}");
 }
+
+#[test]
+fn dependents_add_no_monitoring_period_to_a_rollback() {
+    let seconds_back = |old, new| {
+        let mut world = World::with(old);
+        assert_eq!(world.deploy(new), "succeeded");
+        let start = world.now();
+        world.roll_back_to(0).unwrap();
+        assert!(!world.running().contains("v2"), "{}", world.running());
+        world.now().since(start).as_secs()
+    };
+    let one = seconds_back(vec![plain("web", "v1")], vec![plain("web", "v2")]);
+    assert!(one >= 5, "{one}");
+    let three = seconds_back(chain(["v1"; 3]), chain(["v2"; 3]));
+    assert!(three <= one + 6, "{three}, and {one} for one service");
+}
