@@ -4,7 +4,7 @@ use crate::release::judging::{fatal_failure, pause};
 use crate::release::members::changes_spec;
 use crate::release::round::Round;
 use crate::release::verdict::Verdict;
-use crate::release::{probes, rollback, step_tasks, traffic};
+use crate::release::{probes, replacement, rollback, step_tasks, traffic};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use weft_core::orchestrator;
@@ -25,7 +25,9 @@ impl Round<'_> {
         let is_overruled = next.kind == ReleaseKind::Rollback && !release.goes_back();
         let migrates =
             release.steps().iter().any(|it| it.awaited && step_tasks::is_working(self.state, it));
-        !migrates && (is_stalled || is_overruled || release.state == ReleaseState::Canary)
+        let is_replaced = replacement::replaces(self.state, next, release);
+        let is_held = release.state == ReleaseState::Canary;
+        !migrates && (is_stalled || is_overruled || is_replaced || is_held)
     }
 
     /// Ends the release, holds it or begins to undo it, if it has come that far.

@@ -191,7 +191,10 @@ impl History {
             // The start of a release must tell what those ahead have done from other changes.
             let is_needed = || {
                 let mut waiting = stored().filter(|next| next.state == ReleaseState::Waiting);
+                // A failure goes back to what a replaced release has found.
+                let is_replaced = it.started && it.state == ReleaseState::Superseded;
                 waiting.any(|next| was_ahead(it, next))
+                    || is_replaced && stored().any(|later| !later.state.has_ended())
             };
             it.state.has_ended() && is_read && !kept.contains(&it.number) && !is_needed()
         })

@@ -23,6 +23,7 @@ pub mod probes;
 mod pruning;
 mod relations;
 pub(crate) mod replaced_secrets;
+mod replacement;
 pub mod requests;
 pub mod rollback;
 mod round;

@@ -2,6 +2,7 @@
 
 use crate::release::error::ReleaseError;
 use crate::release::history::History;
+use crate::release::replacement::Replaced;
 use crate::release::successors::Successors;
 use crate::release::{members, replaced_secrets, start, step_tasks, versions};
 use std::collections::BTreeSet;
@@ -217,12 +218,17 @@ pub(super) fn may_change_data(state: &State, release: &StackRelease, step: &Rele
 pub(super) fn undo(state: &State, release: &StackRelease) -> Result<Steps, String> {
     let mut steps = Steps::default();
     let mut added = Vec::new();
-    for step in release.services.iter().filter(|step| step.has_acted()) {
-        if let Some(risk) = risk(state, release, step) {
+    let replaced = Replaced::by(state, release);
+    for step in &release.services {
+        if !step.has_acted() && replaced.first_change(step).is_none() {
+            continue;
+        }
+        let first = replaced.way_back(step).unwrap_or(step);
+        if let Some(risk) = risk(state, release, step, first) {
             return Err(risk);
         }
         let service = state.service(step.id);
-        match &step.before {
+        match &first.before {
             None => added.extend(service),
             Some(_) if step.role() == Role::OneShot => {}
             Some(before) => {
@@ -234,7 +240,7 @@ pub(super) fn undo(state: &State, release: &StackRelease) -> Result<Steps, Strin
                 let spec = if goal == StepGoal::Stop { &step.spec } else { before };
                 steps.push(ReleaseStep {
                     stopped: step.stopped,
-                    shortage: step.shortage,
+                    shortage: first.shortage,
                     ..returning(state, step, goal, spec)
                 });
             }
@@ -245,7 +251,13 @@ pub(super) fn undo(state: &State, release: &StackRelease) -> Result<Steps, Strin
     Ok(retired.chain(steps.iter().cloned()).collect())
 }
 
-fn risk(state: &State, release: &StackRelease, step: &ReleaseStep) -> Option<String> {
+/// Says why a step cannot go back to what `first` has found: itself, or a step that it has replaced.
+fn risk(
+    state: &State,
+    release: &StackRelease,
+    step: &ReleaseStep,
+    first: &ReleaseStep,
+) -> Option<String> {
     let name = &step.spec.name;
     let is_own = |spec: &ServiceSpec| {
         let written = members::written_spec(step);
@@ -265,11 +277,11 @@ fn risk(state: &State, release: &StackRelease, step: &ReleaseStep) -> Option<Str
         && let Some(obstacle) = orchestrator::data_obstacle(state, service, before)
     {
         Some(format!("{name} {obstacle}"))
-    } else if step.unproven_before {
+    } else if first.unproven_before {
         Some(format!("{name} was failing or only partly updated before it"))
     } else if !state.service(step.id).map_or(step.goal == StepGoal::Remove, |it| is_own(&it.spec)) {
         Some(format!("another command has changed {name}"))
     } else {
-        missing(state, step.before.as_ref()?)
+        missing(state, first.before.as_ref()?)
     }
 }

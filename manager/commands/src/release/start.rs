@@ -1,5 +1,6 @@
 //! Completes a release when its turn comes, with the stack as it is then.
 
+use crate::release::replacement::Replaced;
 use crate::release::successors::Successors;
 use crate::release::{members, step_tasks, versions};
 use prost::Message;
@@ -25,6 +26,7 @@ pub(super) fn started(state: &State, waiting: &StackRelease) -> StackRelease {
     let history = state.releases_of(waiting.stack.as_str());
     let last = history.iter().rfind(|earlier| earlier.started);
     let goes_back = waiting.goes_back();
+    let replaced = Replaced::by(state, waiting);
     for step in &mut steps {
         versions::keep_unchanged(state, waiting, step);
         let Some(service) = members::named(state, &waiting.stack, &step.spec.name) else {
@@ -33,6 +35,7 @@ pub(super) fn started(state: &State, waiting: &StackRelease) -> StackRelease {
         let earlier =
             last.and_then(|last| last.step(&step.spec.name)).filter(|it| it.id == service.id);
         observe(state, step, service, earlier);
+        step.unproven_before |= replaced.first_change(step).is_some();
         // A deployment of single services does not name the dependencies of the others.
         if step.goal == StepGoal::Leave && step.after.is_empty() {
             step.after = earlier.map(|it| it.after.clone()).unwrap_or_default();

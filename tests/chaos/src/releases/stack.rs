@@ -127,7 +127,13 @@ impl<'a> Stack<'a> {
                     let is_last = release.version == self.newest;
                     self.finish(client, Some(release), is_last, is_last)?;
                 }
-                return self.finish(client, Some(release), is_good, false);
+                // A later release may take its place, unless it has a migration.
+                let rows = self.site.history(&self.name)?;
+                let is_superseded = rows.iter().any(|row| {
+                    version_of(row) == Some(release.version) && row.state == State::Superseded
+                });
+                let may_fail = is_superseded && release.migration != release.version;
+                return self.finish(client, Some(release), is_good && !may_fail, false);
             }
             Meanwhile::Rollback => {
                 self.roll_back(None, self.current)?;

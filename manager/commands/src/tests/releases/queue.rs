@@ -123,3 +123,39 @@ fn each_step_has_the_rights_that_its_author_has_then() {
     assert_eq!(world.outcome(1), "paused");
     assert_eq!(world.running(), "");
 }
+
+#[test]
+fn a_fix_does_not_wait_for_the_verdict_on_the_version_that_it_replaces() {
+    let mut world = World::with(vec![plain("web", "v1")]);
+    world.submit(request(vec![plain("web", "v2 slow")])).unwrap();
+    world.pass(10);
+    world.submit(request(vec![plain("web", "v3")])).unwrap();
+    world.pass(10);
+    assert_eq!(world.release(2).state, "superseded");
+    assert_eq!(world.running(), "web:v3");
+    assert_eq!(world.outcome(3), "succeeded");
+}
+
+#[test]
+fn a_failure_goes_back_past_the_releases_that_got_no_verdict() {
+    for unjudged in [&["v2 slow"][..], &["v2"][..], &["v2", "v3"][..]] {
+        let mut world = World::with(vec![plain("web", "v1")]);
+        for command in unjudged {
+            world.submit(request(vec![plain("web", command)])).unwrap();
+            world.pass(10);
+        }
+        assert_eq!(world.deploy(vec![plain("web", "v4 missing")]), "rolled-back", "{unjudged:?}");
+        assert_eq!(world.release(2).state, "superseded");
+        assert_eq!(world.running(), "web:v1", "{unjudged:?}");
+    }
+}
+
+#[test]
+fn a_release_gets_its_verdict_if_one_of_its_changes_stays() {
+    let stack = |api, web| vec![plain("api", api), plain("web", web)];
+    let mut world = World::with(stack("v1", "v1"));
+    world.submit(request(stack("v2", "v2"))).unwrap();
+    world.pass(3);
+    assert_eq!(world.deploy(stack("v2", "v3")), "succeeded");
+    assert_eq!(world.release(2).state, "succeeded");
+}

@@ -132,6 +132,14 @@ impl User {
         Ok(())
     }
 
+    /// The next deployment may take its place. The model then knows nothing of it.
+    fn conclude_first(&mut self, number: u64, files: &Files, is_good: bool) -> Result<(), String> {
+        if self.world.outcome(number) == "superseded" {
+            return Ok(());
+        }
+        self.conclude(number, files, is_good)
+    }
+
     fn deploy(&mut self) -> Result<(), String> {
         let is_good = self.below(2) == 0;
         let files = self.files(is_good);
@@ -156,7 +164,7 @@ impl User {
         self.wait_a_little();
         let second = self.files(true);
         let waiting = self.world.begin(&second);
-        self.conclude(running, &first, is_good)?;
+        self.conclude_first(running, &first, is_good)?;
         self.conclude(waiting, &second, true)
     }
 
@@ -170,7 +178,7 @@ impl User {
         let second =
             self.world.submit_or_retry(&slow, prepared).map_err(|error| error.to_string())?;
         self.given.push(self.newest());
-        self.conclude(first, &fast, true)?;
+        self.conclude_first(first, &fast, true)?;
         self.conclude(second, &slow, true)
     }
 
