@@ -1,6 +1,6 @@
 //! Gives the machines of a test a restic whose calls are cheap, and buckets without a network.
 //!
-//! restic chooses keys that take half a second to derive, and derives one in each of the ten calls
+//! restic chooses keys that take half a second to derive, and derives one in each of the calls
 //! of a backup. Here `init` writes a repository with a cheap key. Every other call is restic's own.
 //! A location at Amazon S3 is a directory, for those who have the credentials.
 
@@ -54,6 +54,13 @@ impl QuickRestic {
     /// The variables that open the buckets, as a file has them.
     pub fn credentials() -> String {
         format!("AWS_ACCESS_KEY_ID={ACCESS_KEY}\nAWS_SECRET_ACCESS_KEY={SECRET_KEY}\n")
+    }
+
+    /// Lists the arguments of each call so far for the repository in a directory.
+    pub fn calls(&self, repository: &Path) -> anyhow::Result<Vec<String>> {
+        let prefix = format!("{} ", repository.display());
+        let log = fs::read_to_string(self.dir().join("calls"))?;
+        Ok(log.lines().filter_map(|line| line.strip_prefix(&prefix)).map(str::to_owned).collect())
     }
 
     /// Lists the files in all buckets, each with its size.

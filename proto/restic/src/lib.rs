@@ -10,12 +10,14 @@ mod process;
 mod repository;
 mod snapshot;
 mod stall;
+mod subset;
 mod version;
 
 pub use error::ResticError;
 pub use process::Call;
 pub use repository::Repository;
 pub use snapshot::Snapshot;
+pub use subset::Subset;
 pub use version::{HOW_TO_INSTALL, Version};
 
 use std::io::{BufRead, Read};

@@ -1,16 +1,19 @@
 //! Describes a repository, and prepares the calls of restic for it.
 
 use crate::{Call, ResticError, Snapshot, Version, snapshot};
+use std::collections::BTreeSet;
 use std::ffi::OsString;
-use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
+use std::{fmt, fs, io};
 use weft_proto::SecretText;
 use weft_proto::object::Credentials;
 
 /// How long the target may take to list the snapshots. restic itself retries for many minutes.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(60);
+/// Length of the name of a pack: a SHA-256 hash in hexadecimal digits.
+const ID_DIGITS: usize = 64;
 
 /// A repository, and how restic is run for it.
 #[derive(Clone)]
@@ -84,10 +87,34 @@ impl Repository {
     /// The repository cannot be opened.
     pub fn snapshots(&self) -> Result<Vec<Snapshot>, ResticError> {
         Version::installed()?;
+        self.snapshots_again()
+    }
+
+    /// Does the same as [`Self::snapshots`], once that has checked restic's version.
+    ///
+    /// # Errors
+    /// The repository cannot be opened.
+    pub fn snapshots_again(&self) -> Result<Vec<Snapshot>, ResticError> {
         let list = self.read(&["snapshots", "--json"]).timeout(OPEN_TIMEOUT);
         let mut snapshots = snapshot::parse(&list.output()?)?;
         snapshots.sort_by_key(|snapshot| snapshot.at);
         Ok(snapshots)
+    }
+
+    /// Lists the IDs of all packs.
+    ///
+    /// # Errors
+    /// The repository cannot be opened.
+    pub fn packs(&self) -> Result<BTreeSet<String>, ResticError> {
+        // Names need no key, which restic would derive first. It judges a directory that looks unusual.
+        let dir = Path::new(&self.location);
+        if dir.is_absolute()
+            && let Ok(packs) = packs_in(dir)
+        {
+            return Ok(packs);
+        }
+        let listed = self.read(&["list", "packs"]).output()?;
+        Ok(String::from_utf8_lossy(&listed).lines().map(str::to_owned).collect())
     }
 
     /// Creates the repository.
@@ -122,6 +149,20 @@ impl Repository {
         args.extend(only.iter().flat_map(|path| ["--include", path]));
         self.read(&args).run()
     }
+}
+
+/// Lists the packs of a repository in a directory, without those that are still being written.
+fn packs_in(repository: &Path) -> io::Result<BTreeSet<String>> {
+    let mut packs = BTreeSet::new();
+    for dir in fs::read_dir(repository.join("data"))? {
+        for file in fs::read_dir(dir?.path())? {
+            let name = file?.file_name().to_string_lossy().into_owned();
+            if name.len() == ID_DIGITS && name.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+                packs.insert(name);
+            }
+        }
+    }
+    Ok(packs)
 }
 
 #[cfg(test)]

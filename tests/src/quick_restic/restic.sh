@@ -1,6 +1,7 @@
 #!/bin/sh
 # Runs restic for the machines of a test. `quick_restic.rs` says what differs.
 here=${0%/*}
+echo "$RESTIC_REPOSITORY $*" 2>/dev/null >>"$here/calls"
 case $RESTIC_REPOSITORY in
 s3:s3.amazonaws.com/* | s3:https://s3.amazonaws.com/*)
     if [ "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" != "$(cat "$here/credentials")" ]; then

@@ -31,7 +31,7 @@ pub(super) const HOSTNAMES_TAG: &str = "weft-defaults=";
 /// Maximum number of backups that are reported of a repository. Only an append-only one gets more.
 const MAX_REPORTED: usize = 5_000;
 
-/// In MiB. Every new pack is read back by a call of its own, but restic has several in its work
+/// In MiB. A new pack may be read back by a call of its own, but restic has several in its work
 /// directory at a time.
 const PACK_SIZE: &str = "64";
 const PACK_SIZE_IN_MEMORY: &str = "16";
@@ -199,7 +199,7 @@ impl Open<'_> {
 
     /// Lists the snapshots again, also for the job's next report.
     pub(super) fn list(&self, job: &Job) -> io::Result<Vec<Snapshot>> {
-        let snapshots = self.restic.snapshots().map_err(io::Error::other)?;
+        let snapshots = self.restic.snapshots_again().map_err(io::Error::other)?;
         if let Some(backups) = job.backups.lock().get_mut(self.index) {
             *backups = records(&snapshots);
         }

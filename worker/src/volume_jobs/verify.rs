@@ -12,12 +12,14 @@ use weft_proto::object::{DataId, JobEvent};
 use weft_proto::spec::Digester;
 use weft_proto::time::Timestamp;
 use weft_proto::wire;
-use weft_restic::{ResticError, Snapshot, VERIFIED};
+use weft_restic::{ResticError, Snapshot, Subset, VERIFIED};
 
-/// A repository with no more packs than this is read in full every time.
+/// Up to this number of packs, `restic check` is taken to cost little more than any start of restic.
 const FEW_PACKS: usize = 16;
+/// Up to this size of a volume, reading all of its few packs costs less than a second start of restic.
+const TINY_BYTES: u64 = 4 << 20;
 /// Number of days in which all older packs are read once.
-const PARTS: i64 = 30;
+const PARTS: u8 = 30;
 const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
 /// File with a repository's [`Checked`].
 const CHECKED: &str = "checked.json";
@@ -46,7 +48,7 @@ pub(super) fn run(job: &Job) -> io::Result<()> {
     for repository in open_all(job, order.target()?)?.0 {
         job.step("reading all backups");
         drop(fs::remove_file(repository.dir.join(CHECKED)));
-        read_back(job, &repository).map_err(damaged)?;
+        read_back(job, &repository, false).map_err(damaged)?;
     }
     job.report(JobEvent::Done)
 }
@@ -60,7 +62,7 @@ pub(super) fn accept(
 ) -> io::Result<()> {
     job.step("reading the backup back");
     compare_tree(repository, stored)?;
-    match read_back(job, repository) {
+    match read_back(job, repository, stored.bytes <= TINY_BYTES) {
         // Damage to older backups must not keep new ones from counting.
         Err(error @ ResticError::Failed(_)) => {
             repository.restic.read(&["dump", &stored.snapshot, "/"]).run().map_err(damaged)?;
@@ -153,26 +155,48 @@ fn compare_tree(repository: &Open<'_>, stored: &Stored) -> io::Result<()> {
     )))
 }
 
-/// Reads the packs that this node has not read before, and each day a part of the others.
-fn read_back(job: &Job, repository: &Open<'_>) -> Result<(), ResticError> {
+/// The calls of restic that read packs.
+struct Reading<'a> {
+    /// Packs that are compared with their hashes.
+    hashed: Vec<&'a str>,
+    /// What `restic check` decrypts.
+    checked: Vec<Subset>,
+}
+
+/// Chooses the packs that this node has not read before, and each day a part of the others.
+fn plan<'a>(packs: &'a BTreeSet<String>, known: &Checked, day: i64, is_tiny: bool) -> Reading<'a> {
+    let all = || packs.iter().map(String::as_str);
+    let new: Vec<&str> = all().filter(|pack| !known.packs.contains(*pack)).collect();
+    let has_few = packs.len() <= FEW_PACKS;
+    if (has_few && is_tiny) || new.len() > packs.len() / 2 {
+        return Reading { hashed: Vec::new(), checked: vec![Subset::ALL] };
+    }
+    let part = (day != known.day).then(|| Subset::in_turn(day, PARTS));
+    if !has_few {
+        // Each check would walk through all trees again.
+        return Reading { hashed: new, checked: part.into_iter().collect() };
+    }
+    let (wanted, others): (Vec<&str>, Vec<&str>) =
+        all().partition(|pack| new.contains(pack) || part.is_some_and(|part| part.has(pack)));
+    Reading { hashed: Vec::new(), checked: Subset::covering(&wanted, &others) }
+}
+
+/// Checks the structure of a repository, and reads the packs that [`plan`] chooses.
+fn read_back(job: &Job, repository: &Open<'_>, is_tiny: bool) -> Result<(), ResticError> {
     let (restic, path) = (&repository.restic, repository.dir.join(CHECKED));
     let known = fs::read(&path).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok());
     let (known, day): (Checked, _) = (known.unwrap_or_default(), job.now().as_millis() / DAY_MS);
-    let listed = restic.read(&["list", "packs"]).output()?;
-    let packs: BTreeSet<String> =
-        String::from_utf8_lossy(&listed).lines().map(str::to_owned).collect();
-    let new: Vec<&String> = packs.difference(&known.packs).collect();
+    let packs = restic.packs()?;
     // After damage was found, everything is read again until it is gone.
     drop(fs::remove_file(&path));
-    let part = format!("--read-data-subset={}/{PARTS}", day % PARTS + 1);
-    let mut check = vec!["check"];
-    if packs.len() <= FEW_PACKS || new.len() > packs.len() / 2 {
-        check.push("--read-data");
-    } else {
-        new.into_iter().try_for_each(|pack| read_pack(repository, pack))?;
-        check.extend((day != known.day).then_some(part.as_str()));
+    let Reading { hashed, checked } = plan(&packs, &known, day, is_tiny);
+    hashed.into_iter().try_for_each(|pack| read_pack(repository, pack))?;
+    if checked.is_empty() {
+        restic.read(&["check"]).run()?;
     }
-    restic.read(&check).run()?;
+    for subset in checked {
+        restic.read(&["check", &subset.to_string()]).run()?;
+    }
     // Without the file, as on a full disk, the next backup reads more.
     drop(fs::write(path, serde_json::to_vec(&Checked { packs, day }).map_err(io::Error::from)?));
     Ok(())
@@ -197,4 +221,32 @@ fn damaged(error: ResticError) -> io::Error {
         "backups in the target are damaged or cannot be read; back up to another target now, and see \
          \"Damaged backups\" in the guide to backups: {error}"
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const OLD: [&str; 4] = ["00", "1f", "46", "ff"];
+    const NEW: [&str; 2] = ["45", "c3"];
+
+    /// Returns the packs that restic decrypts on a day, if the older ones were read on day 0.
+    fn decrypted(day: i64, is_tiny: bool) -> Vec<String> {
+        let known = Checked { packs: OLD.map(str::to_owned).into(), day: 0 };
+        let packs: BTreeSet<String> = OLD.into_iter().chain(NEW).map(str::to_owned).collect();
+        let checked = plan(&packs, &known, day, is_tiny).checked;
+        packs.into_iter().filter(|pack| checked.iter().any(|it| it.has(pack))).collect()
+    }
+
+    #[test]
+    fn only_the_added_packs_of_a_small_repository_are_read_unless_its_volume_is_tiny() {
+        assert_eq!(decrypted(0, false), NEW);
+        assert_eq!(decrypted(0, true).len(), OLD.len() + NEW.len());
+    }
+
+    #[test]
+    fn the_older_packs_of_a_small_repository_are_read_within_a_month() {
+        let read: BTreeSet<String> = (1..=30).flat_map(|day| decrypted(day, false)).collect();
+        assert_eq!(read.len(), OLD.len() + NEW.len());
+    }
 }

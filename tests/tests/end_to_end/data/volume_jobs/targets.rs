@@ -185,6 +185,49 @@ fn the_lock_of_a_machine_that_is_gone_ends_when_the_target_is_resumed() -> anyho
     cluster.down()
 }
 
+/// Checks whether a call of restic reads the packs whose IDs begin with this byte.
+fn reads(call: &str, byte: u16) -> bool {
+    let subset = call.split_once("--read-data-subset=").and_then(|(_, subset)| {
+        let (part, total) = subset.split_once('/')?;
+        part.parse::<u16>().ok().zip(total.parse::<u16>().ok())
+    });
+    call.ends_with("--read-data") || subset.is_some_and(|(part, total)| byte % total + 1 == part)
+}
+
+#[test]
+fn a_small_change_is_read_back_in_few_calls_and_without_the_older_packs() -> anyhow::Result<()> {
+    let (cluster, restic) = start("vcalls")?;
+    let repository = add_directory_target(&cluster)?.0.join("volumes/db");
+    run(&cluster, "volume update db --label-add weft.backup.keep=5")?;
+    shell(&cluster, "head -c 6000000 /dev/urandom > /data/large")?;
+    run(&cluster, "volume backup db")?;
+    let before = restic.calls(&repository)?.len();
+    let stored = QuickRestic::files_in(&repository.join("data"))?;
+    shell(&cluster, "printf new > /data/file")?;
+    run(&cluster, "volume backup db")?;
+    let calls = restic.calls(&repository)?.split_off(before);
+    let count = |word: &str| calls.iter().filter(|call| words(call).contains(&word)).count();
+    assert_eq!(["list", "cat", "ls", "tag"].map(count), [0, 0, 1, 1], "{calls:?}");
+    let (mut new, mut older) = (Vec::new(), Vec::new());
+    for file in QuickRestic::files_in(&repository.join("data"))? {
+        let byte = u16::from_str_radix(file.get(..2).context("no directory")?, 16)?;
+        if stored.contains(&file) {
+            older.push(byte);
+        } else {
+            new.push(byte);
+        }
+    }
+    let is_read = |byte: u16| calls.iter().any(|call| reads(call, byte));
+    assert!(new.iter().all(|byte| is_read(*byte)), "{new:?}: {calls:?}");
+    assert!(count("check") <= new.len(), "{calls:?}");
+    // restic cannot tell packs with the same first byte apart, and one more may save a call.
+    let needless = older.iter().filter(|byte| is_read(**byte)).count();
+    let is_ambiguous = older.iter().any(|byte| new.contains(byte));
+    assert!(is_ambiguous || needless < new.len(), "{older:?}, {new:?}: {calls:?}");
+    assert_eq!(restored(&cluster, "copy")?, "new");
+    cluster.down()
+}
+
 /// Changes a byte in each pack of a repository that is larger than its trees.
 fn damage(repository: &Path) -> anyhow::Result<()> {
     for file in QuickRestic::files_in(&repository.join("data"))? {
