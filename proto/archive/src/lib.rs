@@ -6,6 +6,7 @@ mod data_paths;
 mod large_tree;
 mod outline;
 mod pack;
+mod replacements;
 mod target_path;
 mod tree;
 mod tree_reader;

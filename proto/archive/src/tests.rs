@@ -1,6 +1,7 @@
 //! Copies real files, and unpacks archives that try to escape their destination.
 
 use super::*;
+use crate::replacements::BATCH_FILES;
 use std::fs;
 use std::fs::Permissions;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
@@ -171,4 +172,72 @@ fn an_interrupted_copy_keeps_the_existing_files() {
         assert_eq!(fs::read(to.join("file")).unwrap().len(), 6_000);
         fs::write(to.join("file"), "old").unwrap();
     }
+}
+
+/// Builds an archive from names, each with its content or the target of its link.
+fn archive_of(entries: &[(EntryType, &str, &str)]) -> Vec<u8> {
+    let mut archive = tar::Builder::new(Vec::new());
+    for &(kind, name, text) in entries {
+        let mut header = Header::new_gnu();
+        header.set_entry_type(kind);
+        header.set_mode(0o644);
+        if kind.is_file() {
+            header.set_size(text.len() as u64);
+            archive.append_data(&mut header, name, text.as_bytes()).unwrap();
+        } else {
+            header.set_size(0);
+            archive.append_link(&mut header, name, text).unwrap();
+        }
+    }
+    archive.into_inner().unwrap()
+}
+
+#[test]
+fn files_are_replaced_in_batches_and_a_failure_leaves_no_temporary_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let names: Vec<_> = (0..BATCH_FILES + 20).map(|number| number.to_string()).collect();
+    let mut entries = Vec::new();
+    for name in &names {
+        fs::write(dir.path().join(name), "old").unwrap();
+        entries.push((EntryType::Regular, name.as_str(), "new"));
+    }
+    let count = |text: &str| {
+        let files = fs::read_dir(dir.path()).unwrap();
+        let texts = files.map(|file| fs::read_to_string(file.unwrap().path()).unwrap());
+        texts.filter(|found| found == text).count()
+    };
+    let placement = Placement::Directory(dir.path().to_owned());
+    let whole = archive_of(&entries);
+    // A symbolic link does not end a batch.
+    entries.push((EntryType::Symlink, "link", names.last().unwrap()));
+    entries.push((EntryType::Regular, "link/below-a-file", ""));
+    assert!(unpack(archive_of(&entries).as_slice(), &placement, Unpack::default()).is_err());
+    fs::remove_file(dir.path().join("link")).unwrap();
+    assert_eq!((count("new"), count("old")), (BATCH_FILES, 20));
+    unpack(whole.as_slice(), &placement, Unpack::default()).unwrap();
+    assert_eq!((count("new"), count("old")), (names.len(), 0));
+}
+
+#[test]
+fn links_and_repeated_names_see_the_files_that_the_archive_has_replaced() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = |name: &str| dir.path().join(name);
+    for name in ["linked", "twice", "then-link"] {
+        fs::write(path(name), "old").unwrap();
+    }
+    let bytes = archive_of(&[
+        (EntryType::Regular, "linked", "first"),
+        (EntryType::Link, "hard", "linked"),
+        (EntryType::Regular, "linked", "second"),
+        (EntryType::Regular, "then-link", "file"),
+        (EntryType::Symlink, "then-link", "twice"),
+        (EntryType::Regular, "twice", "first"),
+        (EntryType::Regular, "twice", "second"),
+    ]);
+    let placement = Placement::Directory(dir.path().to_owned());
+    unpack(bytes.as_slice(), &placement, Unpack::default()).unwrap();
+    let texts = ["hard", "linked", "twice"].map(|name| fs::read_to_string(path(name)).unwrap());
+    assert_eq!(texts, ["first", "second", "second"]);
+    assert_eq!(fs::read_link(path("then-link")).unwrap(), Path::new("twice"));
+    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 4);
 }

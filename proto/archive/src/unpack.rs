@@ -3,12 +3,11 @@
 //! existing files.
 
 use super::Placement;
+use crate::replacements::Replacements;
 use std::fs::{File, FileTimes, Permissions};
 use std::io::Read;
-use std::mem::DropGuard;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Component, Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 use std::{fs, io};
 use tar::{Archive, Entry, EntryType};
@@ -78,28 +77,9 @@ fn unpack_file(archive: &mut Archive<impl Read>, path: &Path) -> io::Result<()> 
         let problem = format!("expected a file, but the archive has {kind:?}");
         return Err(invalid(problem));
     }
-    replace(&mut entry, path)
-}
-
-/// Unpacks a file under a temporary name, then renames it to `path`.
-fn replace(entry: &mut Entry<'_, impl Read>, path: &Path) -> io::Result<()> {
-    static COPIES: AtomicU64 = AtomicU64::new(0);
-    let number = COPIES.fetch_add(1, Ordering::Relaxed);
-    let name = format!(".weft-cp-{}-{number}", std::process::id());
-    // Usually it has been renamed by the time it is dropped.
-    let temporary = DropGuard::new(path.with_file_name(name), |path| drop(fs::remove_file(path)));
-    entry.unpack(&*temporary)?;
-    // New files are synced together at the end. A replacement must be durable before the rename.
-    let replaces = fs::symlink_metadata(path).is_ok();
-    if replaces && !entry.header().entry_type().is_symlink() {
-        match File::open(&*temporary) {
-            Ok(file) => file.sync_all()?,
-            // Its mode may forbid its owner to read it.
-            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {}
-            Err(error) => return Err(error),
-        }
-    }
-    fs::rename(&*temporary, path)
+    let mut replacements = Replacements::default();
+    replacements.add(&mut entry, path)?;
+    replacements.commit()
 }
 
 fn unpack_directory(archive: &mut Archive<impl Read>, path: &Path) -> io::Result<()> {
@@ -113,6 +93,7 @@ fn unpack_directory(archive: &mut Archive<impl Read>, path: &Path) -> io::Result
     };
     let mut directories = Vec::new();
     let mut root = None;
+    let mut replacements = Replacements::default();
     for entry in archive.entries()? {
         let mut entry = entry?;
         let kind = entry.header().entry_type();
@@ -123,13 +104,14 @@ fn unpack_directory(archive: &mut Archive<impl Read>, path: &Path) -> io::Result
             // times.
             directories.push(entry);
         } else if UNPACKED_TYPES.contains(&kind) {
-            inside(&mut entry, path)?;
+            inside(&mut entry, path, &mut replacements)?;
         }
     }
+    replacements.commit()?;
     // Deepest first.
     directories.sort_by(|one, other| other.path_bytes().cmp(&one.path_bytes()));
     for mut directory in directories {
-        inside(&mut directory, path)?;
+        inside(&mut directory, path, &mut replacements)?;
     }
     // An existing directory keeps its attributes.
     let root = root.filter(|_| created);
@@ -138,11 +120,21 @@ fn unpack_directory(archive: &mut Archive<impl Read>, path: &Path) -> io::Result
 
 /// Unpacks an entry below `path`. For entries other than files, the tar crate refuses to write
 /// through links that escape, and skips names that do.
-fn inside(entry: &mut Entry<'_, impl Read>, path: &Path) -> io::Result<()> {
+fn inside(
+    entry: &mut Entry<'_, impl Read>,
+    path: &Path,
+    replacements: &mut Replacements,
+) -> io::Result<()> {
     let kind = entry.header().entry_type();
     if kind.is_file() || kind.is_contiguous() || kind.is_gnu_sparse() {
         let place = place_inside(entry, path)?;
-        return replace(entry, &place);
+        return replacements.add(entry, &place);
+    }
+    // A hard link may refer to a file that still waits, and a symbolic link may take its name.
+    let replaces_file = kind.is_symlink()
+        && fs::symlink_metadata(place_inside(entry, path)?).is_ok_and(|old| old.is_file());
+    if kind.is_hard_link() || replaces_file {
+        replacements.commit()?;
     }
     if entry.unpack_in(path)? { Ok(()) } else { Err(escape_error(entry)) }
 }
