@@ -7,7 +7,8 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
-use weft_proto::access::{AccessOperation, CHUNK, FRAMES, SendCredit, Taken, WINDOW};
+use weft_proto::access::{AccessOperation, CHUNK, FRAMES, Taken, WINDOW};
+use weft_proto::send_queue::{Packing, SendQueue};
 use weft_proto::wire;
 use weft_proto::wire::access_frame::Kind;
 use weft_proto::wire::{AccessEnded, AccessFrame};
@@ -87,28 +88,30 @@ impl TaskStream {
         let mut chunks = Some(chunks);
         let mut writing = pin!(write_output(queue, output, errors, to_task.clone()));
         let mut written = false;
-        let (mut credit, mut input_ended) = (SendCredit::default(), false);
+        let (mut unsent, mut input_ended) = (SendQueue::new(Packing::Bytes), false);
         let mut buffer = vec![0; CHUNK];
         let ended = loop {
-            // Every arm is cancel-safe. Input is not read while the task is behind.
+            while let Some(frame) = unsent.pop() {
+                // If the task's side is gone, its frames end too.
+                let _ = to_task.send(frame.into()).await;
+            }
+            // Every arm is cancel-safe. Input is not read while the queue is full.
             tokio::select! {
                 done = &mut writing, if !written => {
                     done?;
                     written = true;
                 }
-                read = input.read(&mut buffer), if credit.is_open() && !input_ended => {
+                read = input.read(&mut buffer), if unsent.has_room() && !input_ended => {
                     let frame = match read? {
                         0 => {
                             input_ended = true;
                             Kind::End(true)
                         }
                         count => {
-                            credit.spend();
                             Kind::Data(buffer.get(..count).unwrap_or_default().to_vec().into())
                         }
                     };
-                    // If the task's side is gone, its frames end too.
-                    let _ = to_task.send(frame.into()).await;
+                    unsent.push(frame);
                 }
                 Some(event) = events.recv() => drop(to_task.send(event.into()).await),
                 frame = from_task.message() => {
@@ -116,7 +119,7 @@ impl TaskStream {
                     let frame = frame.ok_or(io::ErrorKind::UnexpectedEof).map_err(io::Error::from)?;
                     match frame.kind {
                         Some(Kind::Ended(ended)) => break ended,
-                        Some(Kind::Credit(granted)) => credit.grant(granted),
+                        Some(Kind::Credit(granted)) => unsent.grant(granted),
                         // The connection was half-closed.
                         Some(Kind::End(_)) => chunks = None,
                         Some(chunk @ (Kind::Data(_) | Kind::Errors(_))) => {

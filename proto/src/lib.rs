@@ -49,6 +49,7 @@ pub mod resume;
 mod role;
 mod secret_text;
 pub mod seen;
+pub mod send_queue;
 mod shared;
 pub mod spec;
 pub mod stats;

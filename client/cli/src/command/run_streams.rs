@@ -14,8 +14,9 @@ use tonic::Code;
 use weft_client::task_stream::{StreamError, TaskStream, write_output};
 use weft_client::{Client, RequestError};
 use weft_proto::TaskId;
-use weft_proto::access::{AccessOperation, NOT_RUN, SendCredit, WINDOW};
+use weft_proto::access::{AccessOperation, NOT_RUN, WINDOW};
 use weft_proto::resumable::{RESUME_TIMEOUT, Remark, StreamOffsets};
+use weft_proto::send_queue::{Packing, SendQueue};
 use weft_proto::wire::AccessEnded;
 use weft_proto::wire::access_frame::Kind;
 
@@ -96,21 +97,21 @@ async fn relay(
     let (chunks, queue) = mpsc::channel(WINDOW as usize);
     let mut writing =
         pin!(write_output(queue, tokio::io::stdout(), tokio::io::stderr(), to_task.clone()));
-    let (mut credit, mut input_ended) = (SendCredit::default(), false);
+    let (mut unsent, mut input_ended) = (SendQueue::new(Packing::Bytes), false);
     let from = StreamOffsets { input: input.rewind(), output: *received };
-    credit.spend();
-    // If the task's side is gone, its frames end too.
-    let _ = to_task.send(Kind::Data(from.encode()).into()).await;
+    unsent.push(Kind::Data(from.encode()));
     let ended = loop {
+        while let Some(frame) = unsent.pop() {
+            // If the task's side is gone, its frames end too.
+            let _ = to_task.send(frame.into()).await;
+        }
         // Every arm is cancel-safe. While the queue is open, only an error ends the writing.
         tokio::select! {
             Err(error) = &mut writing => return Err(error.into()),
-            chunk = input.next(), if credit.is_open() && !input_ended => {
+            chunk = input.next(), if unsent.has_room() && !input_ended => {
                 let chunk = chunk?;
                 input_ended = chunk.is_none();
-                credit.spend();
-                let frame = chunk.map_or(Kind::End(true), |chunk| Kind::Data(chunk.into()));
-                let _ = to_task.send(frame.into()).await;
+                unsent.push(chunk.map_or(Kind::End(true), |chunk| Kind::Data(chunk.into())));
             }
             frame = from_task.message() => {
                 let kind = match frame {
@@ -120,7 +121,7 @@ async fn relay(
                 };
                 match &kind {
                     Some(Kind::Ended(ended)) => break Ok(ended.clone()),
-                    Some(Kind::Credit(granted)) => credit.grant(*granted),
+                    Some(Kind::Credit(granted)) => unsent.grant(*granted),
                     Some(chunk @ (Kind::Data(data) | Kind::Errors(data))) => {
                         *received += data.len() as u64;
                         // The queue holds a full window.

@@ -3,9 +3,11 @@
 use crate::ProgramEvent;
 use std::collections::VecDeque;
 
-/// Twice what is in flight at most: a window of 1 MiB, and the buffer of a socket.
+/// More than is in flight at most: a window of 1 MiB, another in the daemon's queue, and the buffer of
+/// a socket.
 const KEPT_BYTES: u64 = 3 << 20;
-/// Bounds the memory for tiny chunks, of which a socket holds a few hundred.
+/// Bounds the memory for tiny chunks, of which a socket holds a few hundred, and the two windows
+/// half of this number: see [`weft_proto::send_queue`].
 const KEPT_CHUNKS: usize = 16 << 10;
 
 /// The latest chunks, with their offsets.

@@ -22,6 +22,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 use tracing::debug;
 use weft_proto::access::{AccessOperation, FRAMES};
+use weft_proto::send_queue::Packing;
 use weft_proto::wire::AccessFrame;
 use weft_proto::wire::access_frame::Kind;
 use weft_proto::wire::dispatcher_client::DispatcherClient;
@@ -112,8 +113,9 @@ async fn serve(
                 opened = open(runtime, start) => opened,
                 _ = down.message(), if waits => return Ok(()),
             };
+            let packing = if waits { Packing::Resumable } else { Packing::Bytes };
             match opened {
-                Ok(program) => relay(program, &mut down, &up).await,
+                Ok(program) => relay(program, packing, &mut down, &up).await,
                 Err(AccessError(ending)) => Some(ending),
             }
         }

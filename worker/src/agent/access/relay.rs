@@ -6,7 +6,8 @@ use std::pin::pin;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc;
 use tonic::Status;
-use weft_proto::access::{SendCredit, Taken, WINDOW};
+use weft_proto::access::{Taken, WINDOW};
+use weft_proto::send_queue::{Packing, SendQueue};
 use weft_proto::wire;
 use weft_proto::wire::AccessFrame;
 use weft_proto::wire::access_frame::Kind;
@@ -19,6 +20,7 @@ type Input = Box<dyn AsyncWrite + Send + Unpin>;
 /// disconnected, which terminates the process.
 pub(super) async fn relay(
     open: OpenProgram,
+    packing: Packing,
     mut down: impl Stream<Item = Result<AccessFrame, Status>> + Unpin,
     up: &mpsc::Sender<AccessFrame>,
 ) -> Option<Ending> {
@@ -33,26 +35,27 @@ pub(super) async fn relay(
     let mut chunks = Some(chunks);
     let mut writing = pin!(write_input(open.input, queue, up.clone()));
     let (mut written, mut output_ended) = (false, false);
-    let mut credit = SendCredit::default();
-    while !(written && output_ended) {
-        // Every arm is cancel-safe. Output is not read while the client is out of credit, which
-        // blocks the process (backpressure).
+    let mut output = SendQueue::new(packing);
+    let mut ending = None;
+    loop {
+        while let Some(frame) = output.pop() {
+            output_ended |= matches!(frame, Kind::End(_));
+            up.send(frame.into()).await.ok()?;
+        }
+        // A connection ends when both of its directions are closed.
+        if output.is_empty() && (ending.is_some() || (written && output_ended)) {
+            return Some(ending.unwrap_or_default());
+        }
+        // Every arm is cancel-safe. Output is not read while the queue is full, which blocks the
+        // process (backpressure).
         tokio::select! {
             () = &mut writing, if !written => written = true,
-            event = program.next(), if credit.is_open() => {
-                let chunk = match event {
-                    ProgramEvent::Output(data) => Kind::Data(data),
-                    ProgramEvent::Errors(data) => Kind::Errors(data),
-                    ProgramEvent::OutputEnd => {
-                        output_ended = true;
-                        up.send(Kind::End(true).into()).await.ok()?;
-                        continue;
-                    }
-                    ProgramEvent::Ended(ending) => return Some(ending),
-                };
-                credit.spend();
-                up.send(chunk.into()).await.ok()?;
-            }
+            event = program.next(), if output.has_room() && ending.is_none() => match event {
+                ProgramEvent::Output(data) => output.push(Kind::Data(data)),
+                ProgramEvent::Errors(data) => output.push(Kind::Errors(data)),
+                ProgramEvent::OutputEnd => output.push(Kind::End(true)),
+                ProgramEvent::Ended(ended) => ending = Some(ended),
+            },
             frame = down.next() => match frame?.ok()?.kind {
                 Some(Kind::Data(chunk)) => {
                     let sent = chunks.as_ref().map(|chunks| chunks.try_send(chunk));
@@ -62,7 +65,7 @@ pub(super) async fn relay(
                     }
                 }
                 Some(Kind::End(_)) => chunks = None,
-                Some(Kind::Credit(granted)) => credit.grant(granted),
+                Some(Kind::Credit(granted)) => output.grant(granted),
                 Some(Kind::Size(size)) => program.resize(size.into()).await,
                 Some(Kind::Signal(signal)) => program.signal(signal).await,
                 Some(
@@ -77,8 +80,6 @@ pub(super) async fn relay(
             },
         }
     }
-    // Both directions of the connection are closed.
-    Some(Ending::default())
 }
 
 /// Writes chunks to the input of a process, and grants credit for more. Once the process has closed
@@ -147,7 +148,9 @@ mod tests {
             program: Box::new(Script(events.into())),
             source: None,
         };
-        let driven = tokio::spawn(async move { relay(open, ReceiverStream::new(down), &up).await });
+        let driven = tokio::spawn(async move {
+            relay(open, Packing::Bytes, ReceiverStream::new(down), &up).await
+        });
         Bed { send_down, hear, input, driven }
     }
 
@@ -155,7 +158,7 @@ mod tests {
         ProgramEvent::Output(n.to_string().into())
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn output_is_flow_controlled_and_the_exit_status_comes_last() {
         let ending = Ending { code: 3, message: String::new() };
         let count = WINDOW + 5;
@@ -167,13 +170,14 @@ mod tests {
             let expected = Kind::Data(n.to_string().into());
             assert_eq!(bed.hear.recv().await.unwrap().kind, Some(expected));
         }
+        // The paused clock advances only once the relay has nothing left to do.
+        tokio::time::sleep(std::time::Duration::from_secs(1)).await;
         assert!(!bed.driven.is_finished());
         assert!(bed.hear.is_empty(), "the window is used up");
         bed.send_down.send(Ok(Kind::Credit(8).into())).await.unwrap();
-        for n in WINDOW..count {
-            let expected = Kind::Data(n.to_string().into());
-            assert_eq!(bed.hear.recv().await.unwrap().kind, Some(expected));
-        }
+        // What has waited for credit shares a chunk.
+        let rest: Vec<_> = (WINDOW..count).map(|n| n.to_string()).collect();
+        assert_eq!(bed.hear.recv().await.unwrap().kind, Some(Kind::Data(rest.concat().into())));
         assert_eq!(bed.driven.await.unwrap(), Some(ending));
     }
 
