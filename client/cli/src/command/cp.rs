@@ -2,6 +2,7 @@
 
 use crate::cli_context::CliContext;
 use crate::command::exec::unwrap_io_error;
+use crate::interrupt::Interrupt;
 use anyhow::{Context as _, bail};
 use clap::Args;
 use std::convert::Infallible;
@@ -155,11 +156,20 @@ async fn read_files(
     let (reader, writer) = io::pipe().context("cannot create a pipe")?;
     let output = pipe::Sender::from_owned_fd(writer.into()).context("cannot create a pipe")?;
     let options = Unpack { owners, special_modes: false };
+    let mut interrupt = Interrupt::listen()?;
+    interrupt.include_termination()?;
     let unpacking =
         tokio::task::spawn_blocking(move || weft_archive::unpack(reader, &placement, options));
     let (_events, queue) = mpsc::channel(1);
     let passed = stream.pass_on(tokio::io::empty(), output, tokio::io::sink(), queue);
-    outcome(passed.await, unpacking).await
+    match interrupt.during("the copy is incomplete", async { Ok(passed.await) }).await {
+        Ok(passed) => outcome(passed, unpacking).await,
+        Err(interrupted) => {
+            // Its pipe is closed now, so it ends, and removes its temporary files.
+            drop(unpacking.await);
+            Err(interrupted)
+        }
+    }
 }
 
 /// Copies from this machine to a task.
