@@ -94,6 +94,8 @@ labels! {
     OverlapData = "weft.data.overlap",
     /// Of a container: its node starts it after a reboot, without having met a manager.
     StartWithoutManager = "weft.start-without-manager",
+    /// Of a container: the URL on its loopback by which its node checks its health.
+    HealthCheck = "weft.health-check",
     /// Of a container: other names of services, for its own resolver.
     Links = "weft.link.",
     /// Of a container, set by its node: the task's ID.

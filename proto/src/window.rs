@@ -297,6 +297,12 @@ const NEW_VALUES: &[(&str, Uses)] = &[
         matches!(object, Object::Service(it) if has(&it.spec))
             || matches!(object, Object::Release(it) if it.specs().any(|(_, spec)| has(spec)))
     }),
+    // Its nodes would run the tasks unchecked.
+    ("the label weft.health-check", |object| {
+        let has = |spec: &ServiceSpec| spec.task.has_loopback_check();
+        matches!(object, Object::Service(it) if has(&it.spec))
+            || matches!(object, Object::Release(it) if it.specs().any(|(_, spec)| has(spec)))
+    }),
     ("the time zone of a schedule", has_time_zone),
 ];
 

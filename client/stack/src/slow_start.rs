@@ -16,7 +16,7 @@ impl Stack {
             return;
         }
         for service in &mut self.services {
-            let has_check = service.spec.task.as_ref().is_some_and(|task| task.health.is_some());
+            let has_check = service.spec.task.as_ref().is_some_and(states_check);
             let is_stated = service.spec.labels.iter().any(|label| label.key == LABEL);
             if has_check && !is_stated {
                 service
@@ -26,6 +26,11 @@ impl Stack {
             }
         }
     }
+}
+
+fn states_check(task: &wire::TaskSpec) -> bool {
+    let mut labels = task.options.iter().flat_map(|options| &options.labels);
+    task.health.is_some() || labels.any(|label| KnownLabel::HealthCheck.matches(&label.key))
 }
 
 #[cfg(test)]

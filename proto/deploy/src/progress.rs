@@ -440,7 +440,10 @@ fn evaluate_slot(
 /// Reports whether tasks count as running only once they are ready to serve.
 fn shows_readiness(service: &Service) -> bool {
     let task = &service.spec.task;
-    task.health.is_some() || !service.spec.ports.is_empty() || !task.host_ports.is_empty()
+    task.health.is_some()
+        || task.has_loopback_check()
+        || !service.spec.ports.is_empty()
+        || !task.host_ports.is_empty()
 }
 
 /// Returns why a slot with these `failed` tasks cannot converge: they are too many, or are not

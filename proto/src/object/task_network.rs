@@ -27,7 +27,8 @@ impl Task {
     /// Whether the health check in its spec mentions its own service: by name, by one of these
     /// virtual IPs or by an alias, with or without a network's name after it.
     pub fn checks_own_service(&self, vips: impl IntoIterator<Item = IpAddr>) -> bool {
-        let Some(check) = &self.spec.health else {
+        let Some(check) = self.spec.health.as_ref().filter(|_| !self.spec.has_loopback_check())
+        else {
             return false;
         };
         let aliases = self.spec.networks.iter().flat_map(|network| &network.aliases);

@@ -2,9 +2,9 @@
 
 use crate::label::KnownLabel;
 use crate::spec::{
-    Constraint, IGNORE_DATA_LABEL, Mode, NODE_ACCESS_LABEL, OVERLAP_DATA_LABEL, OfflineStartError,
-    Resources, RestartCondition, ServiceSpec, SharedNetworkError, SlowStartError,
-    keeps_engine_socket, offline_start,
+    Constraint, IGNORE_DATA_LABEL, LoopbackCheckError, Mode, NODE_ACCESS_LABEL, OVERLAP_DATA_LABEL,
+    OfflineStartError, Resources, RestartCondition, ServiceSpec, SharedNetworkError,
+    SlowStartError, keeps_engine_socket, loopback_check, offline_start,
 };
 
 /// Minimum memory of a task, as in Docker: no program starts with less.
@@ -51,6 +51,8 @@ pub enum InfeasibleError {
     #[error("invalid value {0:?} of the label {NODE_ACCESS_LABEL}: expected true or false")]
     NodeAccessValue(String),
     #[error(transparent)]
+    LoopbackCheck(#[from] LoopbackCheckError),
+    #[error(transparent)]
     OfflineStart(#[from] OfflineStartError),
     #[error(transparent)]
     SharedNetwork(#[from] SharedNetworkError),
@@ -89,6 +91,7 @@ impl ServiceSpec {
         self.check_shared_network()?;
         check_node_access_label(self)?;
         check_container_labels(old, self)?;
+        loopback_check::check(self)?;
         offline_start::check(self)?;
         self.allows_slow_start()?;
         let resources = |spec: &ServiceSpec| {

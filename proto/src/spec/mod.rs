@@ -16,6 +16,7 @@ mod health;
 mod hostname;
 mod image;
 mod kept_label;
+mod loopback_check;
 mod mode;
 mod mount;
 mod network;
@@ -58,6 +59,7 @@ pub use image::{
 };
 pub(crate) use image::{is_path_component, is_registry};
 pub use kept_label::{KeptLabel, KeptLabelError};
+pub use loopback_check::{LoopbackCheck, LoopbackCheckError};
 pub use mode::Mode;
 pub use mount::{BindSource, Mount, MountSource, Propagation, TmpfsSource, VolumeSource};
 pub use network::NetworkSpec;

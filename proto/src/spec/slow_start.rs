@@ -19,7 +19,7 @@ impl ServiceSpec {
     pub fn allows_slow_start(&self) -> Result<bool, SlowStartError> {
         match self.labels.get(LABEL) {
             Some(text) => text.parse().map_err(|_| SlowStartError(text.chars().take(80).collect())),
-            None => Ok(self.task.health.is_none()),
+            None => Ok(self.task.health.is_none() && !self.task.has_loopback_check()),
         }
     }
 }

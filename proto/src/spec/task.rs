@@ -128,7 +128,8 @@ pub struct TaskSpec {
     /// starts with a version 2 header with the client's address.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub proxy_protocol: BTreeSet<u16>,
-    /// Health check; `None`: the image's, and without one a running task is healthy.
+    /// Health check; `None`: the image's, and without one a running task is healthy. A label can
+    /// replace its command: see [`TaskSpec::stated_check`].
     #[serde(default)]
     pub health: Option<HealthCheck>,
     /// Secrets and configs mounted as files; no two at the same path, and none below another.

@@ -29,19 +29,13 @@ pub async fn connect_to_port(
     task: TaskId,
     port: u16,
 ) -> Result<OpenProgram, AccessError> {
-    let ended = || AccessError::new("the task is no longer running");
-    let seen = runtime.observe().remove(&task);
-    let Some(TaskObservation::Running { pid, .. }) = seen else {
-        return Err(ended());
-    };
+    let pid = running_pid(runtime, task)?;
     let access = runtime.access(task);
-    if access.is_some_and(|access| !access.is_of_task(task, pid)) {
-        return Err(ended());
-    }
     let failed = |error: io::Error| AccessError::new(format!("port {port}: {error}"));
     let listeners = tcp_listeners(pid);
     let addr = address(&listeners, port).ok_or_else(|| nothing_there(&listeners, port))?;
-    let stream = timeout(CONNECT_TIMEOUT, open(pid, addr))
+    let netns = netns_of(pid).map_err(failed)?;
+    let stream = timeout(CONNECT_TIMEOUT, connect_in(&netns, addr))
         .await
         .map_err(|_| failed(io::ErrorKind::TimedOut.into()))?
         .map_err(failed)?;
@@ -57,10 +51,26 @@ pub async fn connect_to_port(
     })
 }
 
-/// Opens a connection from inside the network namespace of a process.
-async fn open(pid: u32, to: SocketAddr) -> io::Result<TcpStream> {
-    let netns = Path::new("/proc").join(pid.to_string()).join("ns/net");
-    let netns = Netns::open(netns).map_err(io::Error::other)?;
+/// Returns the main process of a running task.
+pub(crate) fn running_pid(runtime: &dyn Runtime, task: TaskId) -> Result<u32, AccessError> {
+    let ended = || AccessError::new("the task is no longer running");
+    let seen = runtime.observe().remove(&task);
+    let Some(TaskObservation::Running { pid, .. }) = seen else {
+        return Err(ended());
+    };
+    if runtime.access(task).is_some_and(|access| !access.is_of_task(task, pid)) {
+        return Err(ended());
+    }
+    Ok(pid)
+}
+
+/// Opens the network namespace of a process.
+pub(crate) fn netns_of(pid: u32) -> io::Result<Netns> {
+    Netns::open(Path::new("/proc").join(pid.to_string()).join("ns/net")).map_err(io::Error::other)
+}
+
+/// Opens a connection from inside a network namespace.
+pub(crate) async fn connect_in(netns: &Netns, to: SocketAddr) -> io::Result<TcpStream> {
     netns
         .run_in(|| match to {
             SocketAddr::V4(_) => TcpSocket::new_v4(),

@@ -337,6 +337,9 @@ impl<N: Network> Reconciler<N> {
 
     /// Returns the health check of a task: its own, or its image's.
     fn health_check(&self, task: &Task) -> Option<HealthCheck> {
+        if task.spec.has_loopback_check() {
+            return task.spec.stated_check();
+        }
         let own = || self.config.runtime.image_health(task.id);
         let Some(check) = &task.spec.health else {
             return own();

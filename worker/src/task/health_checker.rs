@@ -10,8 +10,8 @@ use tokio::time::{Instant, sleep_until};
 use tracing::debug;
 use weft_proto::TaskId;
 use weft_proto::object::Task;
-use weft_proto::spec::HealthCheck;
-use weft_runtime::Runtime;
+use weft_proto::spec::{HealthCheck, LoopbackCheck, LoopbackCheckError};
+use weft_runtime::{Runtime, check_loopback};
 
 /// Interval at which the ports of starting tasks are read.
 const PORT_POLL: Duration = Duration::from_millis(200);
@@ -22,6 +22,8 @@ pub struct HealthChecker {
     runtime: Arc<dyn Runtime>,
     guard: Option<Arc<dyn DataGuard>>,
     tasks: BTreeMap<TaskId, HealthState>,
+    /// Of the tasks whose label replaces the command.
+    by_label: BTreeMap<TaskId, Result<LoopbackCheck, LoopbackCheckError>>,
     running: JoinSet<Checked>,
     busy: BTreeSet<TaskId>,
     next_port_poll: Instant,
@@ -42,6 +44,7 @@ impl HealthChecker {
             runtime,
             guard,
             tasks: BTreeMap::new(),
+            by_label: BTreeMap::new(),
             running: JoinSet::new(),
             busy: BTreeSet::new(),
             next_port_poll: Instant::now(),
@@ -52,6 +55,7 @@ impl HealthChecker {
     /// healthy.
     pub fn watch(&mut self, task: &Task, check: &HealthCheck, started: Instant, healthy: bool) {
         self.tasks.entry(task.id).or_insert_with(|| {
+            self.by_label.extend(task.spec.loopback_check().map(|it| (task.id, it)));
             HealthState::new(check.clone(), task.start_limit, started, healthy, Instant::now())
         });
     }
@@ -70,6 +74,7 @@ impl HealthChecker {
     /// Removes the tasks for which `known` returns false.
     pub fn retain(&mut self, known: impl Fn(TaskId) -> bool) {
         self.tasks.retain(|task, _| known(*task));
+        self.by_label.retain(|task, _| known(*task));
     }
 
     /// Runs due health checks, and returns when the health of a task has changed. Cancel-safe.
@@ -122,11 +127,16 @@ impl HealthChecker {
             self.busy.insert(*task);
             let (task, runtime) = (*task, Arc::clone(&self.runtime));
             let (command, timeout) = checks.next_check();
+            let by_label = self.by_label.get(&task).cloned();
             let guard = self.guard.clone();
             self.running.spawn(async move {
                 loop {
                     let begun = Instant::now();
-                    let result = runtime.check(task, &command, timeout).await;
+                    let result = match &by_label {
+                        None => runtime.check(task, &command, timeout).await,
+                        Some(Ok(check)) => check_loopback(&*runtime, task, check, timeout).await,
+                        Some(Err(error)) => Err(error.to_string()),
+                    };
                     // A check that a pause has failed says nothing about the task.
                     match guard.as_ref().filter(|_| result.is_err()) {
                         Some(guard) if guard.was_paused(task, begun).await => {}

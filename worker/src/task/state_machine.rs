@@ -322,7 +322,7 @@ fn starting(view: &TaskView<'_>) -> String {
         TaskHealth::NotListening(ports) | TaskHealth::SlowToListen(ports) => {
             format!("waiting until it listens on port {ports}")
         }
-        _ if view.task.spec.health.as_ref().is_some_and(|check| !check.is_off()) => {
+        _ if view.task.spec.stated_check().is_some() => {
             "starts, and runs once its health check succeeds".to_owned()
         }
         TaskHealth::Unchecked

@@ -58,7 +58,7 @@ fn decide(label: KnownLabel) -> Unreadable {
             Cautious(|service| service::withheld_ports_warning(service).is_some())
         }
         L::NodeAccess | L::DockerSocket | L::IgnoreData | L::StartWithoutManager => OnContainer,
-        L::OverlapData => OnContainer,
+        L::OverlapData | L::HealthCheck => OnContainer,
         L::BackupTarget | L::BackupSchedule | L::BackupKeep => OnVolume,
         L::CopyMode | L::CopyMaxPause | L::VolumeStandby => OnVolume,
         L::Ingress | L::PublicAddr => OnNode,

@@ -63,7 +63,7 @@ pub(super) fn started(state: &State, new: &Task, now: Timestamp) -> Task {
     }
     // Its node does not report this state again.
     task.status.at = now;
-    task.status.set_message(match task.spec.health.as_ref().filter(|check| !check.is_off()) {
+    task.status.set_message(match task.spec.stated_check() {
         Some(_) => "starts, and runs once its health check succeeds",
         None => "starting",
     });

@@ -66,6 +66,8 @@ fn decide(label: KnownLabel) -> Decision {
         L::Variable => Own,
         // A probe has the rights of an anonymous visitor.
         L::Probe => Own,
+        // The check reaches only the task's own loopback, and is refused on the host network.
+        L::HealthCheck => Own,
         // Its host name is made of the service's name, which admission decides about.
         L::DefaultHostname => Own,
         // Only deployments read them, and admission decides about the specs that they send.

@@ -118,7 +118,7 @@ impl<'a> Replica<'a> {
 /// Checks whether a task that does not run yet is still within its time.
 pub(super) fn is_starting(task: &Task, urgent: bool, now: Timestamp) -> bool {
     let status = &task.status;
-    let allowed = match task.spec.health.as_ref().filter(|check| !check.is_off()) {
+    let allowed = match task.spec.stated_check() {
         _ if status.reason == Some(TaskReason::WaitingForData) => PLACING,
         _ if status.state <= TaskState::Pending => PLACING,
         Some(check) if status.state == TaskState::Starting => {

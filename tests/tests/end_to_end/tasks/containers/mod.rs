@@ -2,6 +2,7 @@
 
 mod compose_keys;
 mod example_stacks;
+mod loopback_check;
 mod ordered_stack;
 mod published_site;
 mod reboot;
