@@ -20,6 +20,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 use std::{fmt, io};
 use tokio::net::UnixListener;
+use tokio::sync::Barrier;
 use tokio_stream::wrappers::UnixListenerStream;
 use tonic::Status;
 use tonic::metadata::MetadataMap;
@@ -33,6 +34,9 @@ pub const NOW_MS: i64 = 1_700_000_000_000;
 
 /// Length of the prefix of a gRPC message: a compression flag and the message's length.
 const PREFIX_LEN: usize = 5;
+
+/// How long a request waits for the rest of its group. Only a failing test waits that long.
+const GROUP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Clock that always returns [`NOW_MS`].
 #[derive(Debug)]
@@ -58,6 +62,8 @@ struct State {
     requests: BTreeMap<String, Vec<Bytes>>,
     /// The versions that were sent with changes.
     seen: Vec<wire::SeenVersion>,
+    /// Where requests wait for each other, by method.
+    groups: BTreeMap<&'static str, Arc<Barrier>>,
 }
 
 /// Turns an encoded request into a reply.
@@ -104,6 +110,11 @@ impl FakeCluster {
     /// Replaces what is queued for a method with an error.
     pub fn set_error(&self, method: &'static str, status: Status) {
         self.set(method, Err(status));
+    }
+
+    /// Answers a method only when `size` of its requests are in flight, and fails those that stay fewer.
+    pub fn answer_in_groups(&self, method: &'static str, size: usize) {
+        self.state().groups.insert(method, Arc::new(Barrier::new(size)));
     }
 
     /// Returns the requests that a method has received, oldest first.
@@ -158,6 +169,12 @@ impl FakeCluster {
         };
         let message = body.slice(PREFIX_LEN.min(body.len())..);
         self.state().requests.entry(method.clone()).or_default().push(message.clone());
+        let group = self.state().groups.get(method.as_str()).cloned();
+        if let Some(group) = group
+            && tokio::time::timeout(GROUP_TIMEOUT, group.wait()).await.is_err()
+        {
+            return Status::unimplemented(format!("{method}: too few in flight")).into_http();
+        }
         let result = match self.next_handler(&method) {
             Some(handler) => handler(message),
             None => Err(Status::unimplemented(format!("{method}: not in this test"))),

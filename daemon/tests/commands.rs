@@ -9,6 +9,8 @@ mod every_command;
 mod fake;
 #[path = "commands/network_order.rs"]
 mod network_order;
+#[path = "commands/round_trips.rs"]
+mod round_trips;
 #[path = "commands/secret_variables.rs"]
 mod secret_variables;
 #[path = "commands/stack_check.rs"]

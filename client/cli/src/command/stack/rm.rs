@@ -8,6 +8,7 @@ use crate::command::stack::{members, releases, unused_binds};
 use crate::convergence::wait;
 use crate::convergence::wait::WaitArgs;
 use crate::error::Interrupted;
+use crate::multi_target::try_together;
 use crate::{fetch, output};
 use anyhow::bail;
 use clap::Args;
@@ -83,8 +84,15 @@ async fn remove_stack(requests: Requests<'_>, stack: &Name, args: &RmArgs) -> an
 }
 
 async fn find(client: &Client, stack: &Name, with_volumes: bool) -> anyhow::Result<Members> {
-    let deployed = fetch::deployed(client).await?;
-    let volumes = StackVolumes::of(stack, &deployed, &members::all_volumes(client).await?);
+    let (deployed, volumes, secrets, configs, networks) = tokio::join!(
+        fetch::deployed(client),
+        members::all_volumes(client),
+        members::files(client, SecretOrConfigKind::Secret, stack),
+        members::files(client, SecretOrConfigKind::Config, stack),
+        members::networks(client, stack),
+    );
+    let deployed = deployed?;
+    let volumes = StackVolumes::of(stack, &deployed, &volumes?);
     let all = deployed.services;
     let stacks: BTreeSet<String> = all
         .iter()
@@ -96,20 +104,15 @@ async fn find(client: &Client, stack: &Name, with_volumes: bool) -> anyhow::Resu
         .map(|(service, _)| service)
         .filter(|service| members::is_member(&service.spec.labels, stack));
     let mut files = Vec::new();
-    for kind in [SecretOrConfigKind::Secret, SecretOrConfigKind::Config] {
-        match members::files(client, kind, stack).await {
+    for listed in [secrets, configs] {
+        match listed {
             Ok(found) => files.extend(found),
             // Viewers are denied.
             Err(error) if is_denied(&error) => {}
             Err(error) => return Err(error),
         }
     }
-    let members = Members {
-        services: services.collect(),
-        files,
-        networks: members::networks(client, stack).await?,
-        volumes,
-    };
+    let members = Members { services: services.collect(), files, networks: networks?, volumes };
     let left = members.files.len() + members.networks.len();
     let has_volumes = with_volumes && !members.volumes.is_empty();
     if members.services.is_empty() && left == 0 && !has_volumes {
@@ -130,17 +133,25 @@ async fn remove(
     let mut stopping = Vec::new();
     let leaving: Vec<String> =
         members.services.iter().map(|service| service.id.to_string()).collect();
-    for service in members.services {
+    let request = async |service: Service| {
         let (tasks, _) = fetch::tasks(requests.client, service.id.as_str()).await?;
         let nodes: BTreeSet<NodeId> = tasks.iter().filter_map(|task| task.node).collect();
-        let wire::RemoveServiceResponse { mut warnings, warned_service_ids, .. } =
-            requests.remove_service(&service).await?;
+        let response = requests.remove_service(&service).await?;
+        anyhow::Ok((service, nodes, response))
+    };
+    // Removals that overlap may each notice the same consequence.
+    let mut printed = BTreeSet::new();
+    try_together(members.services, request, |(service, nodes, response)| {
+        let wire::RemoveServiceResponse { mut warnings, warned_service_ids, .. } = response;
         let mut warned = warned_service_ids.iter();
         warnings.retain(|_| warned.next().is_none_or(|id| !leaving.contains(id)));
+        warnings.retain(|warning| printed.insert(warning.clone()));
         output::warnings(&warnings);
         output::text(&format!("remove service {}", service.spec.name))?;
         stopping.push((service, nodes));
-    }
+        Ok(())
+    })
+    .await?;
     for (service, nodes) in &stopping {
         wait::removed_everywhere(requests.context, requests.client, wait, service, nodes).await?;
     }
@@ -243,8 +254,12 @@ async fn remove_objects(
         let mut left = Vec::new();
         let mut reasons = Vec::new();
         let mut stopping = false;
-        for object in objects {
-            match object.remove(requests).await {
+        let request = async |object: Object| {
+            let removed = object.remove(requests).await;
+            anyhow::Ok((object, removed))
+        };
+        try_together(objects, request, |(object, removed)| {
+            match removed {
                 Ok(notes) => {
                     output::text(&format!("remove {}", object.name()))?;
                     notes.iter().for_each(|note| eprintln!("{note}"));
@@ -255,7 +270,9 @@ async fn remove_objects(
                     left.push(object);
                 }
             }
-        }
+            Ok(())
+        })
+        .await?;
         if !stopping || started.elapsed() >= limit {
             return Ok(reasons);
         }
