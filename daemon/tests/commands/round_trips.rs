@@ -27,3 +27,22 @@ fn the_services_of_a_stack_are_removed_together() {
 
     assert_eq!(out, "remove service shop_a\nremove service shop_b\nremove service shop_c\n");
 }
+
+#[test]
+fn services_are_changed_together() {
+    for (line, method, printed) in [
+        ("rm shop_c shop_a", "RemoveService", "shop_c\nshop_a\n"),
+        ("stop shop_c shop_a", "StopService", "shop_c\nshop_a\n"),
+        ("restart shop_c shop_a", "UpdateService", "shop_c\nshop_a\n"),
+        (
+            "scale shop_a=5 shop_c=2 shop_a=3",
+            "UpdateService",
+            "shop_c scaled to 2\nshop_a scaled to 3\n",
+        ),
+    ] {
+        let fake = shop();
+        fake.cluster.answer_in_groups(method, 2);
+        let line = format!("service {line} --detach");
+        assert_eq!(ok(&fake, &Vec::from_iter(line.split(' '))), printed, "{line}");
+    }
+}

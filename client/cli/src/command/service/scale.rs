@@ -4,7 +4,7 @@ use crate::cli_context::CliContext;
 use crate::conflict_retry::retry_on_conflict;
 use crate::convergence::wait;
 use crate::convergence::wait::WaitArgs;
-use crate::multi_target::{both, each};
+use crate::multi_target::{both, each_together};
 use crate::value::amount;
 use crate::{fetch, output};
 use anyhow::bail;
@@ -48,32 +48,57 @@ impl FromStr for Scale {
 
 pub(super) async fn run(context: &CliContext, args: &ScaleArgs) -> anyhow::Result<()> {
     let client = context.connect().await?;
-    let mut changed = Vec::with_capacity(args.targets.len());
-    let error = each(&args.targets, async |scale| {
-        let (service, intent) =
-            retry_on_conflict(async || one(context, &client, scale).await).await?;
-        let name = service.spec.name.clone();
-        changed.push((service, intent));
-        output::text(&format!("{name} scaled to {}", scale.replicas))
+    let find = async |scale: &Scale| {
+        let (service, _) = fetch::service(&client, &scale.service).await?;
+        anyhow::Ok((service, scale.replicas))
+    };
+    let mut wanted: Vec<(Service, u32)> = Vec::new();
+    let missing = each_together(&args.targets, find, |(service, replicas)| {
+        // The last number for a service counts: two changes of it would race.
+        wanted.retain(|(earlier, _)| earlier.id != service.id);
+        wanted.push((service, replicas));
+        Ok(())
     })
     .await;
-    let waited = each(&changed, async |(service, intent)| {
-        wait::converge(context, &client, &args.wait, service, intent).await
-    });
-    both(error, waited.await)
+    let change = async |(service, replicas): (Service, u32)| {
+        let id = service.id;
+        let mut fetched = Some(service);
+        let scaled = retry_on_conflict(async || {
+            let old = match fetched.take() {
+                Some(old) => old,
+                None => fetch::service(&client, id.as_str()).await?.0,
+            };
+            one(context, &client, old, replicas).await
+        });
+        anyhow::Ok((scaled.await?, replicas))
+    };
+    let mut changed = Vec::with_capacity(wanted.len());
+    let error = each_together(wanted, change, |((response, intent), replicas)| {
+        output::warnings(&response.warnings);
+        let service = Service::try_from(response.service.unwrap_or_default())?;
+        let name = service.spec.name.clone();
+        changed.push((service, intent));
+        output::text(&format!("{name} scaled to {replicas}"))
+    })
+    .await;
+    let converged = async |(service, intent): (Service, Intent)| {
+        wait::converge(context, &client, &args.wait, &service, &intent).await
+    };
+    let waited = each_together(changed, converged, Ok);
+    both(both(missing, error), waited.await)
 }
 
 /// Scales one service, starting from its current spec.
 async fn one(
     context: &CliContext,
     client: &Client,
-    scale: &Scale,
-) -> anyhow::Result<(Service, Intent)> {
-    let (old, _) = fetch::service(client, &scale.service).await?;
+    old: Service,
+    replicas: u32,
+) -> anyhow::Result<(wire::UpdateServiceResponse, Intent)> {
     let mut spec = wire::ServiceSpec::from(&old.spec);
     match (&mut spec.replicated, &mut spec.replicated_job) {
-        (Some(mode), _) => mode.replicas = scale.replicas,
-        (None, Some(mode)) => mode.completions = scale.replicas,
+        (Some(mode), _) => mode.replicas = replicas,
+        (None, Some(mode)) => mode.completions = replicas,
         (None, None) => bail!(
             "service {} cannot be scaled: its mode is {}, with one task on every eligible node",
             old.spec.name,
@@ -88,8 +113,7 @@ async fn one(
         ..wire::UpdateServiceRequest::default()
     };
     let response = client.send(&request, Control::update_service).await?;
-    output::warnings(&response.warnings);
-    Ok((Service::try_from(response.service.unwrap_or_default())?, Intent::update(old)))
+    Ok((response, Intent::update(old)))
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use crate::cli_context::CliContext;
 use crate::conflict_retry::retry_on_conflict;
 use crate::convergence::wait;
 use crate::convergence::wait::WaitArgs;
-use crate::multi_target::{both, each};
+use crate::multi_target::{both, each_together};
 use crate::{fetch, output};
 use clap::Args;
 use weft_client::convergence::Intent;
@@ -40,7 +40,7 @@ pub(super) async fn run(
 ) -> anyhow::Result<()> {
     let client = context.connect().await?;
     let mut changed = Vec::with_capacity(args.targets.len());
-    let error = each(&args.targets, async |target| {
+    let change = async |target: &String| {
         let (service, intent) = match switch {
             Operation::Restart => {
                 let restarted = retry_on_conflict(async || restart(context, &client, target).await);
@@ -49,14 +49,18 @@ pub(super) async fn run(
             Operation::Stop => (stop(context, &client, target).await?, Intent::Stop),
             Operation::Start => (start(context, &client, target).await?, Intent::Run),
         };
+        anyhow::Ok((service, intent))
+    };
+    let error = each_together(&args.targets, change, |(service, intent)| {
         let name = service.spec.name.to_string();
         changed.push((service, intent));
         output::text(&name)
     })
     .await;
-    let waited = each(&changed, async |(service, intent)| {
-        wait::converge(context, &client, &args.wait, service, intent).await
-    });
+    let converged = async |(service, intent): (Service, Intent)| {
+        wait::converge(context, &client, &args.wait, &service, &intent).await
+    };
+    let waited = each_together(changed, converged, Ok);
     both(error, waited.await)
 }
 

@@ -152,9 +152,10 @@ async fn remove(
         Ok(())
     })
     .await?;
-    for (service, nodes) in &stopping {
-        wait::removed_everywhere(requests.context, requests.client, wait, service, nodes).await?;
-    }
+    let stopped = async |(service, nodes): (Service, BTreeSet<NodeId>)| {
+        wait::removed_everywhere(requests.context, requests.client, wait, &service, &nodes).await
+    };
+    try_together(stopping, stopped, Ok).await?;
     members.volumes.add_anonymous(stack, &members::all_volumes(requests.client).await?);
     let files = members.files.into_iter().map(Object::File);
     let networks = members.networks.into_iter().map(Object::Network);
