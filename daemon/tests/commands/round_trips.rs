@@ -46,3 +46,19 @@ fn services_are_changed_together() {
         assert_eq!(ok(&fake, &Vec::from_iter(line.split(' '))), printed, "{line}");
     }
 }
+
+#[test]
+fn the_tasks_of_several_services_are_listed_together() {
+    let fake = shop();
+    fake.cluster.answer_in_groups("ListTasks", 3);
+    ok(&fake, &["stack", "ps", "shop"]);
+    ok(&fake, &["service", "ps", "shop_a", "shop_b", "shop_c"]);
+}
+
+#[test]
+fn secrets_are_removed_together() {
+    let fake = Fake::start();
+    fake.cluster.set_response("RemoveSecret", &wire::RemoveMaterialResponse::default());
+    fake.cluster.answer_in_groups("RemoveSecret", 3);
+    assert_eq!(ok(&fake, &["secret", "rm", "c", "a", "b"]), "c\na\nb\n");
+}

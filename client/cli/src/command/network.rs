@@ -1,7 +1,7 @@
 //! `weft network`.
 
 use crate::cli_context::CliContext;
-use crate::multi_target::each;
+use crate::multi_target::each_together;
 use crate::output::filter::{Attribute, FilterKey};
 use crate::output::row_format::DisplayFields;
 use crate::output::{DetailArgs, ListArgs, ReadArgs, Row, with_filter_keys};
@@ -213,8 +213,9 @@ async fn create(context: &CliContext, spec: wire::NetworkSpec) -> anyhow::Result
 async fn inspect(context: &CliContext, args: &InspectArgs) -> anyhow::Result<()> {
     let client = context.connect().await?.with_read_options(args.read);
     let mut networks = Vec::new();
-    let missing = each(&args.targets, async |target| {
-        networks.extend(fetch::networks(&client, target).await?);
+    let request = async |target: &String| fetch::networks(&client, target).await;
+    let missing = each_together(&args.targets, request, |listed| {
+        networks.extend(listed);
         Ok(())
     })
     .await;
@@ -233,14 +234,14 @@ async fn update(context: &CliContext, args: UpdateArgs) -> anyhow::Result<()> {
 
 async fn rm(context: &CliContext, args: RmArgs) -> anyhow::Result<()> {
     let client = context.connect().await?;
-    each(args.targets, async |target| {
+    let remove = async |target: String| {
         // Remove by ID, so that a retry gets the same response.
         let found = fetch::networks(&client, &target).await?;
         let target = found.first().map_or(target, |found| found.id.to_string());
         let request = wire::RemoveNetworkRequest { target, request_id: context.request_id() };
-        output::text(&client.send(&request, Control::remove_network).await?.network_id)
-    })
-    .await
+        anyhow::Ok(client.send(&request, Control::remove_network).await?.network_id)
+    };
+    each_together(args.targets, remove, |id| output::text(&id)).await
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use crate::cli_context::CliContext;
 use crate::convergence::secret_or_config::rolled_out;
 use crate::convergence::wait::WaitArgs;
-use crate::multi_target::each;
+use crate::multi_target::each_together;
 use crate::output::filter::{Attribute, FilterKey};
 use crate::output::row_format::DisplayFields;
 use crate::output::{DetailArgs, ListArgs, ReadArgs, Row, with_filter_keys};
@@ -240,8 +240,10 @@ async fn inspect(
 ) -> anyhow::Result<()> {
     let client = context.connect().await?.with_read_options(args.read);
     let mut found = Vec::new();
-    let missing = each(&args.targets, async |target| {
-        found.extend(fetch::secrets_or_configs_in_use(&client, kind, target).await?);
+    let request =
+        async |target: &String| fetch::secrets_or_configs_in_use(&client, kind, target).await;
+    let missing = each_together(&args.targets, request, |listed| {
+        found.extend(listed);
         Ok(())
     })
     .await;
@@ -252,11 +254,11 @@ async fn inspect(
 
 async fn rm(context: &CliContext, kind: SecretOrConfigKind, args: RmArgs) -> anyhow::Result<()> {
     let client = context.connect().await?;
-    each(args.targets, async |target| {
+    let request = async |target: String| {
         let id = remove(context, &client, kind, &target).await?;
-        output::text(if id.is_empty() { &target } else { &id })
-    })
-    .await
+        anyhow::Ok(if id.is_empty() { target } else { id })
+    };
+    each_together(args.targets, request, |removed| output::text(&removed)).await
 }
 
 /// Removes one object and returns its ID. The response to a retry has no ID, since the object is

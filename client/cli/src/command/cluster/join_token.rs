@@ -1,7 +1,7 @@
 //! `weft cluster join-token`.
 
 use crate::cli_context::CliContext;
-use crate::multi_target::each;
+use crate::multi_target::each_together;
 use crate::output::FormatArgs;
 use crate::output::row_format::DisplayFields;
 use crate::render::join_token::TokenRow;
@@ -214,10 +214,10 @@ async fn ls(context: &CliContext, args: &LsArgs) -> anyhow::Result<()> {
 
 async fn rm(context: &CliContext, args: RmArgs) -> anyhow::Result<()> {
     let client = context.connect().await?;
-    each(args.targets, async |target| {
+    let remove = async |target: String| {
         let request = wire::RemoveJoinTokenRequest { target };
         let response = client.control().remove_join_token(request).await;
-        output::text(&response.map_err(RequestError::from)?.into_inner().id)
-    })
-    .await
+        anyhow::Ok(response.map_err(RequestError::from)?.into_inner().id)
+    };
+    each_together(args.targets, remove, |id| output::text(&id)).await
 }

@@ -11,7 +11,7 @@ use crate::command::image::archive::SavedImage;
 use crate::command::image::engine::EngineArgs;
 use crate::command::image::push::Push;
 use crate::interrupt::Interrupt;
-use crate::multi_target::each;
+use crate::multi_target::{each, each_together};
 use crate::output::FormatArgs;
 use crate::output::row_format::DisplayFields;
 use crate::render::image::{self as render, ImageRow};
@@ -171,12 +171,10 @@ fn rows(response: wire::ListImagesResponse) -> anyhow::Result<Vec<ImageRow>> {
 async fn rm(context: &CliContext, args: RmArgs) -> anyhow::Result<()> {
     let client = context.connect().await?;
     let stack = args.stack.map(|stack| stack.to_string()).unwrap_or_default();
+    // One at a time: a name and an ID may stand for the same image.
     each(args.targets, async |target| {
-        remove(
-            &client,
-            wire::RemoveImageRequest { target, stack: stack.clone(), force: args.force },
-        )
-        .await
+        let request = wire::RemoveImageRequest { target, stack: stack.clone(), force: args.force };
+        print_removed(remove(&client, request).await?)
     })
     .await
 }
@@ -194,16 +192,21 @@ async fn prune(context: &CliContext, args: &PruneArgs) -> anyhow::Result<()> {
             named.len()
         );
     }
-    each(nameless, async |row| {
+    let send = async |row: ImageRow| {
         let request = wire::RemoveImageRequest { target: row.id.to_string(), ..Default::default() };
         remove(&client, request).await
-    })
-    .await
+    };
+    each_together(nameless, send, print_removed).await
 }
 
-async fn remove(client: &Client, request: wire::RemoveImageRequest) -> anyhow::Result<()> {
-    let response =
-        client.control().remove_image(request).await.map_err(RequestError::from)?.into_inner();
+async fn remove(
+    client: &Client,
+    request: wire::RemoveImageRequest,
+) -> anyhow::Result<wire::RemoveImageResponse> {
+    Ok(client.control().remove_image(request).await.map_err(RequestError::from)?.into_inner())
+}
+
+fn print_removed(response: wire::RemoveImageResponse) -> anyhow::Result<()> {
     for (verb, images) in [("Untagged", response.untagged), ("Deleted", response.removed)] {
         for image in images {
             let image = StoredImage::try_from(image)?;

@@ -12,7 +12,7 @@ mod upgrade;
 use crate::cli_context::CliContext;
 use crate::command::node::drain::{DrainArgs, DrainNodesArgs};
 use crate::command::node::role::RoleArgs;
-use crate::multi_target::each;
+use crate::multi_target::{each, each_together};
 use crate::output::filter::{Attribute, FilterKey};
 use crate::output::row_format::DisplayFields;
 use crate::output::{DetailArgs, ListArgs, ReadArgs, Row, with_filter_keys};
@@ -239,13 +239,15 @@ async fn inspect(context: &CliContext, client: &Client, args: &InspectArgs) -> a
 async fn ps(context: &CliContext, client: &Client, args: PsArgs) -> anyhow::Result<()> {
     let nodes = fetch::nodes(client).await?;
     let mut tasks = Vec::new();
-    let missing = each(&args.targets, async |target| {
+    let list = async |target: &String| {
         let request = wire::ListTasksRequest {
             node: fetch::find_node(&nodes.all, &nodes.own, target)?.id.to_string(),
             read: client.read_options(),
             ..wire::ListTasksRequest::all()
         };
-        let mut response = client.read(&request, Control::list_tasks).await?;
+        anyhow::Ok(client.read(&request, Control::list_tasks).await?)
+    };
+    let missing = each_together(&args.targets, list, |mut response| {
         client.report_revision(response.shown.as_ref());
         tasks.extend(response.read_tasks()?);
         Ok(())
@@ -291,12 +293,12 @@ async fn update(context: &CliContext, client: &Client, args: UpdateArgs) -> anyh
 }
 
 async fn decide(client: &Client, args: ApprovalArgs, accept: bool) -> anyhow::Result<()> {
-    each(args.targets, async |target| {
+    let send = async |target: String| {
         let request = wire::DecideNodeRequest { target, accept };
         let response = client.control().decide_node(request).await;
-        output::text(&response.map_err(RequestError::from)?.into_inner().node_id)
-    })
-    .await
+        anyhow::Ok(response.map_err(RequestError::from)?.into_inner().node_id)
+    };
+    each_together(args.targets, send, |id| output::text(&id)).await
 }
 
 async fn rm(

@@ -2,7 +2,7 @@
 
 use crate::cli_context::CliContext;
 use crate::fetch;
-use crate::multi_target::each;
+use crate::multi_target::{each_together, keep_in};
 use crate::output::{DetailArgs, ReadArgs};
 use crate::render::service::Counts;
 use crate::render::{service as render, service_details};
@@ -45,11 +45,8 @@ struct ServiceDetails<'a> {
 pub(super) async fn run(context: &CliContext, args: &InspectArgs) -> anyhow::Result<()> {
     let client = context.connect().await?.with_read_options(args.read);
     let mut services = Vec::new();
-    let missing = each(&args.targets, async |target| {
-        services.push(fetch::service_in_use(&client, target).await?);
-        Ok(())
-    })
-    .await;
+    let request = async |target: &String| fetch::service_in_use(&client, target).await;
+    let missing = each_together(&args.targets, request, keep_in(&mut services)).await;
     if services.is_empty() {
         return missing;
     }

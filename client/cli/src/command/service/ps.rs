@@ -2,7 +2,7 @@
 
 use crate::cli_context::CliContext;
 use crate::fetch;
-use crate::multi_target::each;
+use crate::multi_target::each_together;
 use crate::output::filter::{Attribute, FilterKey};
 use crate::output::row_format::DisplayFields;
 use crate::output::{ListArgs, Row};
@@ -67,10 +67,14 @@ impl Row for TaskRow {
 pub(super) async fn run(context: &CliContext, args: PsArgs) -> anyhow::Result<()> {
     let client = context.connect().await?.with_read_options(args.list.read);
     let (mut rows, mut notes) = (Vec::new(), Vec::new());
-    let missing = each(&args.targets, async |target| {
-        rows.extend(fetch::rows(&client, target).await?);
-        let (service, _) = fetch::service(&client, target).await?;
-        notes.extend(service::notes(&service, context.now()));
+    let request = async |target: &String| {
+        let (listed, service) =
+            tokio::join!(fetch::rows(&client, target), fetch::service(&client, target));
+        anyhow::Ok((listed?, service))
+    };
+    let missing = each_together(&args.targets, request, |(listed, found)| {
+        rows.extend(listed);
+        notes.extend(service::notes(&found?.0, context.now()));
         Ok(())
     })
     .await;

@@ -31,6 +31,7 @@ use crate::cli_context::CliContext;
 use crate::command::service::logs;
 use crate::convergence::release::detach_help;
 use crate::fetch;
+use crate::multi_target::collect_together;
 use crate::output::{ListArgs, with_filter_keys};
 use crate::render::service::ServiceRow;
 use crate::render::{service, task};
@@ -117,10 +118,10 @@ async fn services(context: &CliContext, args: StackArgs) -> anyhow::Result<()> {
 
 async fn ps(context: &CliContext, args: StackArgs) -> anyhow::Result<()> {
     let client = context.connect().await?.with_read_options(args.list.read);
-    let mut rows = Vec::new();
-    for (service, _) in members::services(&client, &args.stack).await? {
-        rows.extend(fetch::rows(&client, service.id.as_str()).await?);
-    }
+    let services = members::services(&client, &args.stack).await?;
+    let ids = services.iter().map(|(service, _)| service.id.to_string());
+    let listed = collect_together(ids, async |id: String| fetch::rows(&client, &id).await).await?;
+    let rows: Vec<task::TaskRow> = listed.into_iter().flatten().collect();
     let table = |rows: &[task::TaskRow]| task::table(rows, context.now());
     args.list.print(rows, table)
 }

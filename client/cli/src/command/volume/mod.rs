@@ -11,7 +11,7 @@ mod use_copy;
 pub(super) use update::owner_update;
 
 use crate::cli_context::CliContext;
-use crate::multi_target::each;
+use crate::multi_target::each_together;
 use crate::output::filter::{Attribute, FilterKey};
 use crate::output::row_format::DisplayFields;
 use crate::output::{DetailArgs, ListArgs, ReadArgs, Row, with_filter_keys};
@@ -241,10 +241,13 @@ async fn ls(context: &CliContext, args: LsArgs) -> anyhow::Result<()> {
 async fn inspect(context: &CliContext, args: &InspectArgs) -> anyhow::Result<()> {
     let client = context.connect().await?.with_read_options(args.read);
     let mut volumes = Vec::new();
-    let missing = each(&args.targets, async |target| {
+    let request = async |target: &String| {
         let mut rows = fetch::volumes(&client, target).await?;
         fetch::add_sizes(&client, target, &mut rows).await;
-        volumes.extend(rows);
+        anyhow::Ok(rows)
+    };
+    let missing = each_together(&args.targets, request, |listed| {
+        volumes.extend(listed);
         Ok(())
     })
     .await;
@@ -255,7 +258,7 @@ async fn inspect(context: &CliContext, args: &InspectArgs) -> anyhow::Result<()>
 async fn rm(context: &CliContext, args: RmArgs) -> anyhow::Result<()> {
     let client = context.connect().await?;
     let RmArgs { targets, force, purge } = args;
-    each(targets, async |target| {
+    let remove = async |target: String| {
         let request = wire::RemoveVolumeRequest {
             target,
             force,
@@ -263,7 +266,9 @@ async fn rm(context: &CliContext, args: RmArgs) -> anyhow::Result<()> {
             stack: String::new(),
             request_id: context.request_id(),
         };
-        let response = client.send(&request, Control::remove_volume).await?;
+        anyhow::Ok(client.send(&request, Control::remove_volume).await?)
+    };
+    each_together(targets, remove, |response| {
         // Use standard error: scripts parse the names.
         for note in &response.notes {
             eprintln!("{note}");
