@@ -12,6 +12,7 @@ use crate::multi_target::try_together;
 use crate::{fetch, output};
 use anyhow::bail;
 use clap::Args;
+use futures::future::join5;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -84,13 +85,14 @@ async fn remove_stack(requests: Requests<'_>, stack: &Name, args: &RmArgs) -> an
 }
 
 async fn find(client: &Client, stack: &Name, with_volumes: bool) -> anyhow::Result<Members> {
-    let (deployed, volumes, secrets, configs, networks) = tokio::join!(
+    let listing = join5(
         fetch::deployed(client),
         members::all_volumes(client),
         members::files(client, SecretOrConfigKind::Secret, stack),
         members::files(client, SecretOrConfigKind::Config, stack),
         members::networks(client, stack),
     );
+    let (deployed, volumes, secrets, configs, networks) = Box::pin(listing).await;
     let deployed = deployed?;
     let volumes = StackVolumes::of(stack, &deployed, &volumes?);
     let all = deployed.services;
