@@ -1,7 +1,7 @@
 //! Tests that the requests for several objects do not wait for each other.
 
 use crate::fake::Fake;
-use crate::ok;
+use crate::{ok, weft};
 use weft_proto::wire;
 
 /// Starts a cluster with three services in the stack `shop`.
@@ -61,4 +61,30 @@ fn secrets_are_removed_together() {
     fake.cluster.set_response("RemoveSecret", &wire::RemoveMaterialResponse::default());
     fake.cluster.answer_in_groups("RemoveSecret", 3);
     assert_eq!(ok(&fake, &["secret", "rm", "c", "a", "b"]), "c\na\nb\n");
+}
+
+#[test]
+fn a_deployment_creates_its_networks_and_its_secrets_together() {
+    let fake = Fake::start();
+    fake.cluster.set_response("ListVolumes", &wire::ListVolumesResponse::default());
+    fake.cluster.set_response("ListConfigs", &wire::ListMaterialsResponse::default());
+    fake.cluster.answer_in_groups("CreateNetwork", 2);
+    fake.cluster.answer_in_groups("CreateSecret", 2);
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("key"), "text").unwrap();
+    let file = dir.path().join("shop.yml");
+    let text = "services: {web: {image: 'app:1', networks: [a, b], secrets: [x, y]}}\n\
+                networks: {a: null, b: null}\n\
+                secrets: {x: {file: ./key}, y: {file: ./key}}";
+    std::fs::write(&file, text).unwrap();
+
+    // The fake never lists its secrets, so what follows their creation says nothing.
+    let run = weft(
+        &fake.socket(),
+        &["stack", "deploy", "--detach", "-c", file.to_str().unwrap(), "shop"],
+    );
+
+    let created = "create network shop_a\ncreate network shop_b\n\
+                   create secret shop_x\ncreate secret shop_y\n";
+    assert!(run.out.contains(created), "{run:?}");
 }

@@ -5,13 +5,14 @@ use crate::command::secret_or_config;
 use crate::command::stack::members::{self, ListedVolume};
 use crate::command::stack::move_label;
 use crate::command::stack::requests::Requests;
+use crate::multi_target::{collect_together, try_together};
 use crate::{fetch, output};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use weft_client::release;
 use weft_deploy::ownership::recorded_owner;
 use weft_proto::Name;
-use weft_proto::object::Service;
+use weft_proto::object::{SecretOrConfig, Service};
 use weft_proto::spec::{BIND_PATH_LABEL, MountSource, SecretOrConfigKind, TaskSpec};
 
 /// How long to wait for nodes to report on the volumes of tasks that have just stopped. They usually
@@ -31,16 +32,16 @@ pub(super) async fn remove(requests: Requests<'_>, stack: &Name) -> anyhow::Resu
         sent.retain(|file| !history.files.iter().any(|name| name == file.spec.name.as_str()));
     }
     let services = fetch::services(requests.client, "").await?;
-    for file in sent {
+    sent.retain(|file| {
         let uses = |task: &TaskSpec| task.files.iter().any(|it| it.secret_or_config == file.id);
-        if !services.iter().flat_map(|(service, _)| specs(service)).any(uses) {
-            let (context, client) = (requests.context, requests.client);
-            if secret_or_config::remove(context, client, file.kind, file.id.as_str()).await.is_ok()
-            {
-                output::text(&format!("remove {} {}", file.kind, file.spec.name))?;
-            }
-        }
-    }
+        !services.iter().flat_map(|(service, _)| specs(service)).any(uses)
+    });
+    let send = async |file: SecretOrConfig| {
+        let (context, client) = (requests.context, requests.client);
+        let removed = secret_or_config::remove(context, client, file.kind, file.id.as_str()).await;
+        anyhow::Ok(removed.is_ok().then(|| format!("remove {} {}", file.kind, file.spec.name)))
+    };
+    try_together(sent, send, |line| line.map_or(Ok(()), |line| output::text(&line))).await?;
     remove_volumes(requests, stack, false).await
 }
 
@@ -58,12 +59,12 @@ pub(super) async fn remove_volumes(
         sleep(POLL_INTERVAL).await;
         unused = unused_volumes(requests, stack).await?;
     }
-    for ListedVolume { volume, .. } in unused.iter().filter(|it| it.is_blank()) {
-        if requests.remove_volume(volume, stack, false).await.is_ok() {
-            output::text(&format!("remove volume {}", volume.spec.name))?;
-        }
-    }
-    Ok(())
+    let send = async |ListedVolume { volume, .. }: ListedVolume| {
+        let removed = requests.remove_volume(&volume, stack, false).await;
+        anyhow::Ok(removed.is_ok().then(|| format!("remove volume {}", volume.spec.name)))
+    };
+    unused.retain(ListedVolume::is_blank);
+    try_together(unused, send, |line| line.map_or(Ok(()), |line| output::text(&line))).await
 }
 
 async fn unused_volumes(requests: Requests<'_>, stack: &Name) -> anyhow::Result<Vec<ListedVolume>> {
@@ -82,16 +83,17 @@ async fn unused_volumes(requests: Requests<'_>, stack: &Name) -> anyhow::Result<
     if unused.is_empty() {
         return Ok(unused);
     }
-    for (service, _) in fetch::services(client, "").await? {
-        if members::is_member(&service.spec.labels, stack) {
-            // A node cannot delete a volume while an exited container has it, and would not start a
-            // task that mounts it again until then.
-            let (tasks, _) = fetch::tasks(client, service.id.as_str()).await?;
-            let all = specs(&service).chain(tasks.iter().map(|task| &*task.spec));
-            for mount in all.flat_map(|task| &task.mounts) {
-                if let MountSource::Volume(mounted) = &mount.source {
-                    unused.retain(|it| mounted.name.as_ref() != Some(&it.volume.spec.name));
-                }
+    let mut services = fetch::services(client, "").await?;
+    services.retain(|(service, _)| members::is_member(&service.spec.labels, stack));
+    // A node cannot delete a volume while an exited container has it, and would not start a task
+    // that mounts it again until then.
+    let ids = services.iter().map(|(service, _)| service.id.to_string());
+    let listed = collect_together(ids, async |id: String| fetch::tasks(client, &id).await).await?;
+    for ((service, _), (tasks, _)) in services.iter().zip(&listed) {
+        let all = specs(service).chain(tasks.iter().map(|task| &*task.spec));
+        for mount in all.flat_map(|task| &task.mounts) {
+            if let MountSource::Volume(mounted) = &mount.source {
+                unused.retain(|it| mounted.name.as_ref() != Some(&it.volume.spec.name));
             }
         }
     }

@@ -5,6 +5,7 @@ use crate::command::stack::diff::Cluster;
 use crate::command::stack::members;
 use crate::command::stack::requests::Requests;
 use crate::fetch::Deployed;
+use crate::multi_target::try_together;
 use crate::{fetch, output};
 use anyhow::Context as _;
 use std::collections::BTreeSet;
@@ -93,18 +94,26 @@ impl Deployment<'_> {
     }
 
     pub(super) async fn networks(&mut self) -> anyhow::Result<()> {
-        let stack = self.stack;
+        let (stack, requests) = (self.stack, self.requests);
+        let mut missing = Vec::new();
         for wanted in stack.networks.iter().filter(|network| !network.external) {
             let name = &wanted.spec.name;
             if self.cluster.network(name).is_some() {
                 self.name_other_owner(wanted);
             } else if self.announce("create", "network", name)? {
-                self.requests
-                    .create_network(&wanted.spec)
-                    .await
-                    .with_context(|| format!("{}: cannot create the network", wanted.place))?;
+                missing.push(wanted);
             }
         }
+        let create = async |wanted: &Network| {
+            let created = requests.create_network(&wanted.spec).await;
+            created.with_context(|| format!("{}: cannot create the network", wanted.place))
+        };
+        // The cluster must not give away a subnet that another network of the stack states.
+        let (allocated, stated): (Vec<&Network>, Vec<&Network>) = missing
+            .into_iter()
+            .partition(|it| it.spec.subnet.is_empty() && it.spec.subnet6.is_empty());
+        try_together(stated, &create, Ok).await?;
+        try_together(allocated, &create, Ok).await?;
         if !self.announced.is_empty() && !self.args.dry_run {
             self.cluster.networks = fetch::networks(self.requests.client, "").await?;
         }
@@ -134,44 +143,42 @@ impl Deployment<'_> {
         let mut deferred: Vec<String> = services.map(|service| service.spec.name.clone()).collect();
         deferred.extend(self.stack.unselected().filter(|_| !self.args.service.is_empty()).cloned());
         let mut written = Vec::new();
-        for file in &self.stack.files {
-            let Some(data) = &file.data else { continue };
-            let (kind, name) = (file.kind, file.spec.name.as_str());
-            let existing = self.cluster.file(kind, name);
-            let version = existing.map(|existing| existing.current());
-            let Some(version) = version else {
-                if self.announce("create", &kind.to_string(), name)? {
-                    self.requests
-                        .create_file(file, data.bytes())
-                        .await
-                        .with_context(|| format!("{}: cannot create the {kind}", file.place))?;
-                    written.push((file, 1));
-                    updated = true;
-                }
-                continue;
+        let (stack, requests, is_dry_run) = (self.stack, self.requests, self.args.dry_run);
+        let sent = stack.files.iter().filter_map(|file| {
+            let existing = self.cluster.file(file.kind, file.spec.name.as_str());
+            Some(Sent {
+                file,
+                data: file.data.as_ref()?.bytes(),
+                version: existing.map(|existing| existing.current()),
+            })
+        });
+        let sent: Vec<Sent<'_>> = sent.collect();
+        let send = async |index: usize| {
+            let sent = &sent[index];
+            let newest = if is_dry_run {
+                sent.preview(requests.client).await?
+            } else {
+                sent.write(requests, &deferred).await?
             };
-            if self.args.dry_run {
-                if kind == SecretOrConfigKind::Secret {
-                    eprintln!("weft: secret {name} cannot be read back, so it was not compared");
-                } else if self.config_differs(file).await? {
-                    self.announce("update", "config", name)?;
-                    // Also report the services that use it.
-                    self.cluster.set_version(kind, name, version.saturating_add(1));
-                }
-                continue;
+            anyhow::Ok((index, newest))
+        };
+        try_together(0..sent.len(), send, |(index, newest)| {
+            let Sent { file, version, .. } = sent[index];
+            let (kind, name) = (file.kind, file.spec.name.as_str());
+            let is_changed = version.is_none_or(|version| newest > version);
+            if is_changed {
+                let verb = if version.is_some() { "update" } else { "create" };
+                updated |= self.announce(verb, &kind.to_string(), name)?;
+            } else if is_dry_run && kind == SecretOrConfigKind::Secret {
+                eprintln!("weft: secret {name} cannot be read back, so it was not compared");
             }
-            // A no-op if the data is unchanged.
-            let newest = self
-                .requests
-                .update_file(file, data.bytes(), &deferred)
-                .await
-                .with_context(|| format!("{}: cannot update the {kind}", file.place))?;
-            written.push((file, newest));
-            if newest > version {
-                self.announce("update", &kind.to_string(), name)?;
-                updated = true;
+            // A dry run also reports the services that use a changed config.
+            if !is_dry_run || (is_changed && version.is_some()) {
+                written.push((file, newest));
             }
-        }
+            Ok(())
+        })
+        .await?;
         if updated {
             // The specs of the services that use them differ now.
             self.cluster = Cluster::fetch(self.requests.client, self.stack).await?;
@@ -182,11 +189,41 @@ impl Deployment<'_> {
         });
         Ok(())
     }
+}
 
-    async fn config_differs(&self, file: &File) -> anyhow::Result<bool> {
-        let found =
-            fetch::secrets_or_configs(self.requests.client, file.kind, &file.spec.name).await?;
+/// A secret or config whose data the stack's files have.
+struct Sent<'a> {
+    file: &'a File,
+    data: &'a [u8],
+    /// Its current version, if it exists.
+    version: Option<u64>,
+}
+
+impl Sent<'_> {
+    /// Stores the data, and returns the number of its version.
+    async fn write(&self, requests: Requests<'_>, deferred: &[String]) -> anyhow::Result<u64> {
+        let (place, kind) = (&self.file.place, self.file.kind);
+        if self.version.is_none() {
+            let created = requests.create_file(self.file, self.data).await;
+            created.with_context(|| format!("{place}: cannot create the {kind}"))?;
+            return Ok(1);
+        }
+        // A no-op if the data is unchanged.
+        let updated = requests.update_file(self.file, self.data, deferred).await;
+        updated.with_context(|| format!("{place}: cannot update the {kind}"))
+    }
+
+    /// Returns the number that its version would have. A secret counts as unchanged.
+    async fn preview(&self, client: &Client) -> anyhow::Result<u64> {
+        let Some(version) = self.version else {
+            return Ok(1);
+        };
+        let file = self.file;
+        if file.kind == SecretOrConfigKind::Secret {
+            return Ok(version);
+        }
+        let found = fetch::secrets_or_configs(client, file.kind, &file.spec.name).await?;
         let same = found.first().is_some_and(|(old, _)| old.data() == file.data.as_ref());
-        Ok(!same)
+        Ok(if same { version } else { version.saturating_add(1) })
     }
 }

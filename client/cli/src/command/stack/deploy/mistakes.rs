@@ -4,12 +4,13 @@ use crate::command::stack::deploy::args::DeployArgs;
 use crate::command::stack::diff::Cluster;
 use crate::command::stack::files;
 use crate::fetch::Deployed;
+use crate::multi_target::collect_together;
 use crate::{fetch, output};
 use std::collections::BTreeSet;
 use weft_client::Client;
 use weft_proto::spec::{Labels, RUN_LABEL, SecretOrConfigKind, ServiceSpec, stack_of};
 use weft_routes::{Context, PLACEHOLDER_PORT, host_patterns};
-use weft_stack::Stack;
+use weft_stack::{File, Stack};
 
 /// Returns the likely mistakes.
 pub(super) fn find(deployed: &Deployed, stack: &Stack, args: &DeployArgs) -> Vec<String> {
@@ -39,16 +40,15 @@ pub(super) async fn emptied_configs(
     cluster: &Cluster,
     stack: &Stack,
 ) -> anyhow::Result<Vec<String>> {
-    let mut mistakes = Vec::new();
-    for file in stack.files.iter().filter(|it| it.kind == SecretOrConfigKind::Config) {
-        if file.unset.is_empty() || cluster.file(file.kind, &file.spec.name).is_none() {
-            continue;
-        }
+    let configs = stack.files.iter().filter(|it| it.kind == SecretOrConfigKind::Config);
+    let exposed =
+        configs.filter(|it| !it.unset.is_empty() && cluster.file(it.kind, &it.spec.name).is_some());
+    let check = async |file: &File| {
         let found = fetch::secrets_or_configs(client, file.kind, &file.spec.name).await?;
         let problem = found.first().and_then(|(old, _)| file.emptied_content(old.data()?));
-        mistakes.extend(problem.map(|problem| problem.to_string()));
-    }
-    Ok(mistakes)
+        anyhow::Ok(problem.map(|problem| problem.to_string()))
+    };
+    Ok(collect_together(exposed, check).await?.into_iter().flatten().collect())
 }
 
 /// Describes host names that the stack would stop serving.

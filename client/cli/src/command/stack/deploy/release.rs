@@ -3,6 +3,7 @@
 use crate::command::stack::deploy::deployment::Deployment;
 use crate::command::stack::diff::ServiceChange;
 use crate::fetch::{self, Deployed};
+use crate::multi_target::collect_together;
 use crate::output;
 use anyhow::anyhow;
 use std::collections::BTreeMap;
@@ -120,8 +121,10 @@ impl Deployment<'_> {
         let dependencies = Dependencies::of(self.stack);
         let mut services = Vec::new();
         let mut pinned = Vec::new();
-        for service in &self.stack.services {
-            let submitted = self.submitted(service, &dependencies).await?;
+        let prepare =
+            async |service: &weft_stack::Service| self.submitted(service, &dependencies).await;
+        let prepared = collect_together(&self.stack.services, prepare).await?;
+        for (service, submitted) in self.stack.services.iter().zip(prepared) {
             let old = self.cluster.existing(&service.spec.name);
             pinned.extend(old.filter(|_| submitted.keeps_digest).cloned());
             services.push(submitted);
