@@ -118,20 +118,42 @@ fn time(millis: i64) -> Option<SystemTime> {
 }
 
 fn selects(selection: &wire::LogSelection, owner: &LogOwner) -> bool {
-    let wire::LogSelection { service_ids, stack, name, .. } = selection;
+    let wire::LogSelection { service_ids, stack, name, service_names, .. } = selection;
     let is_id = |id: &str| name.len() >= owner.task.short().len() && id.starts_with(name.as_str());
     let has_name = [owner.service_name.as_str(), owner.name.as_str()].contains(&name.as_str())
         || is_id(owner.task.as_str())
         || is_id(owner.service.as_str());
     let has_stack = owner.stack.as_ref().is_some_and(|own| own.as_str() == stack);
-    service_ids.iter().any(|id| id == owner.service.as_str())
-        || if stack.is_empty() { has_name } else { has_stack && (has_name || name.is_empty()) }
+    let fits = if stack.is_empty() { has_name } else { has_stack && (has_name || name.is_empty()) };
+    let is_shown = service_names.is_empty()
+        || service_names.iter().any(|it| it == owner.service_name.as_str());
+    service_ids.iter().any(|id| id == owner.service.as_str()) || (fits && is_shown)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use weft_proto::ServiceId;
+
+    #[test]
+    fn the_removed_tasks_of_other_services_of_the_stack_are_not_read() {
+        let owner = LogOwner {
+            task: TaskId::from_entropy(7),
+            name: "web.1".to_owned(),
+            service: ServiceId::from_entropy(1),
+            service_name: "web".parse().unwrap(),
+            stack: "shop".parse().ok(),
+            has_image: true,
+            spec: 0,
+            created: Timestamp::default(),
+        };
+        let selected = |name: &str| {
+            let (stack, service_names) = ("shop".to_owned(), vec![name.to_owned()]);
+            selects(&wire::LogSelection { stack, service_names, ..Default::default() }, &owner)
+        };
+        assert!(selected("web"));
+        assert!(!selected("db"));
+    }
 
     #[test]
     fn a_name_or_id_selects_nothing_outside_the_given_stack() {

@@ -85,7 +85,11 @@ fn target(
             target: request.stack.clone(),
             hint: "see \"weft stack ls\"".to_owned(),
         });
-        let selection = wire::LogSelection { stack: request.stack.clone(), ..Default::default() };
+        let selection = wire::LogSelection {
+            stack: request.stack.clone(),
+            service_names: request.services.clone(),
+            ..Default::default()
+        };
         return Ok(Target { followed, tasks: Vec::new(), selection, unknown });
     }
     let name = request.target.clone();
