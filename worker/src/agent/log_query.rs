@@ -48,6 +48,7 @@ impl NodeLogs {
         }
         logs.extend(listed.iter().map(|task| self.task(*task, read.clone())));
         let lines = past_first(logs, STORED_REORDER_DELAY, FOLLOW_REORDER_DELAY);
+        let lines = without_omitted(lines, &selection);
         if selection.ordered { lines } else { without_past_end(lines) }
     }
 
@@ -80,6 +81,17 @@ impl NodeLogs {
         });
         lines.boxed()
     }
+}
+
+/// Drops the output of the streams that the reader does not show. Notes and marks stay.
+fn without_omitted(lines: LogOutput, selection: &wire::LogSelection) -> LogOutput {
+    let wire::LogSelection { omit_stdout, omit_stderr, .. } = *selection;
+    let shown = lines.filter(move |line| {
+        let is_output = line.note.is_empty() && line.mark() == wire::LogMark::Unspecified;
+        let is_omitted = if line.stderr { omit_stderr } else { omit_stdout };
+        std::future::ready(!(is_output && is_omitted))
+    });
+    shown.boxed()
 }
 
 fn describe(gap: LogGap) -> String {
@@ -153,6 +165,16 @@ mod tests {
         };
         assert!(selected("web"));
         assert!(!selected("db"));
+    }
+
+    #[tokio::test]
+    async fn a_stream_that_is_not_shown_is_not_sent() {
+        let output = |stderr| wire::LogLine { stderr, ..Default::default() };
+        let lines = [output(false), output(true), refusal("gone".to_owned()), past_end()];
+        let selection = wire::LogSelection { omit_stdout: true, ..Default::default() };
+        let sent: Vec<_> =
+            without_omitted(stream::iter(lines.clone()).boxed(), &selection).collect().await;
+        assert_eq!(sent, lines[1..]);
     }
 
     #[test]

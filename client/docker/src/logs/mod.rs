@@ -116,6 +116,8 @@ fn request(target: String, query: &LogsQuery) -> Result<wire::ServiceLogsRequest
         follow: query.follow.is_on(),
         tail: tail.unwrap_or_default(),
         all: tail.is_none(),
+        omit_stdout: !query.stdout.is_on(),
+        omit_stderr: !query.stderr.is_on(),
         since_ms: from_query("since", query.since.as_deref())?.unwrap_or_default(),
         until_ms: from_query("until", query.until.as_deref())?.unwrap_or_default(),
         ..Default::default()

@@ -54,6 +54,8 @@ impl Unread {
 pub(super) fn listed_only(selection: &wire::LogSelection) -> wire::LogSelection {
     wire::LogSelection {
         grep: selection.grep.clone(),
+        omit_stdout: selection.omit_stdout,
+        omit_stderr: selection.omit_stderr,
         reader: selection.reader.clone(),
         share: selection.share.clone(),
         ..Default::default()

@@ -49,7 +49,12 @@ pub(in crate::api) async fn query(
         all: request.all,
         since_ms: request.since_ms,
         until_ms: request.until_ms,
-        selection: wire::LogSelection { grep: request.grep.clone(), ..selection },
+        selection: wire::LogSelection {
+            grep: request.grep.clone(),
+            omit_stdout: request.omit_stdout,
+            omit_stderr: request.omit_stderr,
+            ..selection
+        },
         node: None,
     };
     Ok((followed, query))
