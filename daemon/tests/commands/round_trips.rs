@@ -73,9 +73,9 @@ fn a_deployment_creates_its_networks_and_its_secrets_together() {
     let dir = tempfile::tempdir().unwrap();
     std::fs::write(dir.path().join("key"), "text").unwrap();
     let file = dir.path().join("shop.yml");
-    let text = "services: {web: {image: 'app:1', networks: [a, b], secrets: [x, y]}}\n\
+    let text = "services: {web: {image: 'app:1', networks: [a, b], secrets: [one, two]}}\n\
                 networks: {a: null, b: null}\n\
-                secrets: {x: {file: ./key}, y: {file: ./key}}";
+                secrets: {one: {file: ./key}, two: {file: ./key}}";
     std::fs::write(&file, text).unwrap();
 
     // The fake never lists its secrets, so what follows their creation says nothing.
@@ -85,6 +85,6 @@ fn a_deployment_creates_its_networks_and_its_secrets_together() {
     );
 
     let created = "create network shop_a\ncreate network shop_b\n\
-                   create secret shop_x\ncreate secret shop_y\n";
+                   create secret shop_one\ncreate secret shop_two\n";
     assert!(run.out.contains(created), "{run:?}");
 }

@@ -173,6 +173,7 @@ mod tests {
         };
         let all = read("follow=1&stdout=1&since=1700000000.5&tail=all").unwrap();
         assert!(all.follow && all.all && all.since_ms == 1_700_000_000_500);
+        assert_eq!((all.omit_stdout, all.omit_stderr), (false, true));
         let few = read("tail=7").unwrap();
         assert_eq!((few.all, few.tail), (false, 7));
         assert!(read("tail=-1").unwrap().all);

@@ -104,16 +104,17 @@ impl Deployment<'_> {
                 missing.push(wanted);
             }
         }
-        let create = async |wanted: &Network| {
-            let created = requests.create_network(&wanted.spec).await;
-            created.with_context(|| format!("{}: cannot create the network", wanted.place))
-        };
         // The cluster must not give away a subnet that another network of the stack states.
         let (allocated, stated): (Vec<&Network>, Vec<&Network>) = missing
             .into_iter()
             .partition(|it| it.spec.subnet.is_empty() && it.spec.subnet6.is_empty());
-        try_together(stated, &create, Ok).await?;
-        try_together(allocated, &create, Ok).await?;
+        for networks in [stated, allocated] {
+            let create = async |wanted: &Network| {
+                let created = requests.create_network(&wanted.spec).await;
+                created.with_context(|| format!("{}: cannot create the network", wanted.place))
+            };
+            try_together(networks, create, Ok).await?;
+        }
         if !self.announced.is_empty() && !self.args.dry_run {
             self.cluster.networks = fetch::networks(self.requests.client, "").await?;
         }
