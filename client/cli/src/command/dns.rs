@@ -1,7 +1,7 @@
 //! `weft dns`.
 
 use crate::cli_context::CliContext;
-use crate::multi_target::each;
+use crate::multi_target::{each, each_together};
 use crate::output::{self, FormatArgs};
 use crate::render::dns as render;
 use clap::{Args, Subcommand};
@@ -82,12 +82,12 @@ pub(super) async fn run(context: &CliContext, command: DnsCommand) -> anyhow::Re
             output.print(&render::rows(list(&client).await?), |_| Vec::new(), render::table)
         }
         DnsCommand::Rm { names } => {
-            each(names, async |name| {
+            let remove = async |name: String| {
                 let request = wire::RemoveDnsNameRequest { name, request_id: context.request_id() };
                 client.send(&request, Control::remove_dns_name).await?;
-                output::lines(&[&request.name])
-            })
-            .await
+                anyhow::Ok(request.name)
+            };
+            each_together(names, remove, |name| output::lines(&[&name])).await
         }
         DnsCommand::Resume { names, options } => resume(&client, names, options).await,
     }

@@ -5,7 +5,7 @@ mod sign_in;
 
 use crate::cli_context::CliContext;
 use crate::command::user::requests::{fetch, send_update};
-use crate::multi_target::each;
+use crate::multi_target::{each, each_together};
 use crate::output;
 use crate::output::row_format::DisplayFields;
 use crate::output::{DetailArgs, FormatArgs};
@@ -264,11 +264,14 @@ fn bundle_path(out: &Path, name: &Name) -> anyhow::Result<PathBuf> {
 async fn inspect(context: &CliContext, args: &InspectArgs) -> anyhow::Result<()> {
     let client = context.connect().await?;
     let mut users = Vec::new();
-    let missing = each(&args.targets, async |target: &String| {
+    let find = async |target: &String| {
         if target.is_empty() {
             bail!("missing user name");
         }
-        users.extend(fetch(&client, target, false).await?.users);
+        anyhow::Ok(fetch(&client, target, false).await?.users)
+    };
+    let missing = each_together(&args.targets, find, |found| {
+        users.extend(found);
         Ok(())
     })
     .await;
