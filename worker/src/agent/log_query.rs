@@ -48,6 +48,7 @@ impl NodeLogs {
         }
         logs.extend(listed.iter().map(|task| self.task(*task, read.clone())));
         let lines = past_first(logs, STORED_REORDER_DELAY, FOLLOW_REORDER_DELAY);
+        let lines = without_omitted(lines, &selection);
         if selection.ordered { lines } else { without_past_end(lines) }
     }
 
@@ -80,6 +81,17 @@ impl NodeLogs {
         });
         lines.boxed()
     }
+}
+
+/// Drops the output of the streams that the reader does not show. Notes and marks stay.
+fn without_omitted(lines: LogOutput, selection: &wire::LogSelection) -> LogOutput {
+    let wire::LogSelection { omit_stdout, omit_stderr, .. } = *selection;
+    let shown = lines.filter(move |line| {
+        let is_output = line.note.is_empty() && line.mark() == wire::LogMark::Unspecified;
+        let is_omitted = if line.stderr { omit_stderr } else { omit_stdout };
+        std::future::ready(!(is_output && is_omitted))
+    });
+    shown.boxed()
 }
 
 fn describe(gap: LogGap) -> String {
@@ -118,20 +130,52 @@ fn time(millis: i64) -> Option<SystemTime> {
 }
 
 fn selects(selection: &wire::LogSelection, owner: &LogOwner) -> bool {
-    let wire::LogSelection { service_ids, stack, name, .. } = selection;
+    let wire::LogSelection { service_ids, stack, name, service_names, .. } = selection;
     let is_id = |id: &str| name.len() >= owner.task.short().len() && id.starts_with(name.as_str());
     let has_name = [owner.service_name.as_str(), owner.name.as_str()].contains(&name.as_str())
         || is_id(owner.task.as_str())
         || is_id(owner.service.as_str());
     let has_stack = owner.stack.as_ref().is_some_and(|own| own.as_str() == stack);
-    service_ids.iter().any(|id| id == owner.service.as_str())
-        || if stack.is_empty() { has_name } else { has_stack && (has_name || name.is_empty()) }
+    let fits = if stack.is_empty() { has_name } else { has_stack && (has_name || name.is_empty()) };
+    let is_shown = service_names.is_empty()
+        || service_names.iter().any(|it| it == owner.service_name.as_str());
+    service_ids.iter().any(|id| id == owner.service.as_str()) || (fits && is_shown)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use weft_proto::ServiceId;
+
+    #[test]
+    fn the_removed_tasks_of_other_services_of_the_stack_are_not_read() {
+        let owner = LogOwner {
+            task: TaskId::from_entropy(7),
+            name: "web.1".to_owned(),
+            service: ServiceId::from_entropy(1),
+            service_name: "web".parse().unwrap(),
+            stack: "shop".parse().ok(),
+            has_image: true,
+            spec: 0,
+            created: Timestamp::default(),
+        };
+        let selected = |name: &str| {
+            let (stack, service_names) = ("shop".to_owned(), vec![name.to_owned()]);
+            selects(&wire::LogSelection { stack, service_names, ..Default::default() }, &owner)
+        };
+        assert!(selected("web"));
+        assert!(!selected("db"));
+    }
+
+    #[tokio::test]
+    async fn a_stream_that_is_not_shown_is_not_sent() {
+        let output = |stderr| wire::LogLine { stderr, ..Default::default() };
+        let lines = [output(false), output(true), refusal("gone".to_owned()), past_end()];
+        let selection = wire::LogSelection { omit_stdout: true, ..Default::default() };
+        let sent: Vec<_> =
+            without_omitted(stream::iter(lines.clone()).boxed(), &selection).collect().await;
+        assert_eq!(sent, lines[1..]);
+    }
 
     #[test]
     fn a_name_or_id_selects_nothing_outside_the_given_stack() {

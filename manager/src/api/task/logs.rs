@@ -49,7 +49,12 @@ pub(in crate::api) async fn query(
         all: request.all,
         since_ms: request.since_ms,
         until_ms: request.until_ms,
-        selection: wire::LogSelection { grep: request.grep.clone(), ..selection },
+        selection: wire::LogSelection {
+            grep: request.grep.clone(),
+            omit_stdout: request.omit_stdout,
+            omit_stderr: request.omit_stderr,
+            ..selection
+        },
         node: None,
     };
     Ok((followed, query))
@@ -85,7 +90,11 @@ fn target(
             target: request.stack.clone(),
             hint: "see \"weft stack ls\"".to_owned(),
         });
-        let selection = wire::LogSelection { stack: request.stack.clone(), ..Default::default() };
+        let selection = wire::LogSelection {
+            stack: request.stack.clone(),
+            service_names: request.services.clone(),
+            ..Default::default()
+        };
         return Ok(Target { followed, tasks: Vec::new(), selection, unknown });
     }
     let name = request.target.clone();
