@@ -42,6 +42,10 @@ pub(super) struct Section {
 }
 
 impl Section {
+    pub(super) fn whole(file: File) -> io::Result<Section> {
+        Ok(Section { end: file.metadata()?.len(), start: 0, file: Arc::new(file) })
+    }
+
     /// Returns what follows the first `offset` bytes.
     pub(super) fn after(&self, offset: u64) -> Section {
         Section { start: (self.start + offset).min(self.end), ..self.clone() }
@@ -51,7 +55,7 @@ impl Section {
         self.end - self.start
     }
 
-    fn compression(&self) -> io::Result<Compression> {
+    pub(super) fn compression(&self) -> io::Result<Compression> {
         let mut start = Vec::new();
         self.clone().take(4).read_to_end(&mut start)?;
         Ok(Compression::of(&start))
@@ -61,7 +65,7 @@ impl Section {
         BufReader::with_capacity(BUFFER_BYTES, self.clone())
     }
 
-    fn document(mut self) -> anyhow::Result<Vec<u8>> {
+    pub(super) fn document(mut self) -> anyhow::Result<Vec<u8>> {
         ensure!(self.size() <= MAX_DOCUMENT_BYTES, "its config is larger than 1 MiB");
         let mut bytes = Vec::new();
         self.read_to_end(&mut bytes)?;
@@ -240,7 +244,7 @@ pub(super) fn pack(diff_id: Digest, layer: Section) -> anyhow::Result<PackedLaye
                 gzip.write_all(&chunk[..count]).map_err(writing)?;
             }
             let file = gzip.finish().and_then(|file| Ok(file.into_inner()?)).map_err(writing)?;
-            (Section { end: file.metadata()?.len(), start: 0, file: Arc::new(file) }, true)
+            (Section::whole(file)?, true)
         }
         Compression::Gzip => {
             io::copy(&mut MultiGzDecoder::new(layer.buffered()), &mut content)?;

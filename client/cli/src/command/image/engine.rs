@@ -6,6 +6,7 @@ use crate::command::image::dockerfile::Dockerfile;
 use crate::environment;
 use anyhow::{Context, bail, ensure};
 use clap::Args;
+use serde::Deserialize;
 use std::ffi::OsStr;
 use std::io;
 use std::os::unix::ffi::OsStrExt;
@@ -30,8 +31,31 @@ pub(crate) struct EngineArgs {
 }
 
 /// The command-line program of an engine.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Engine(PathBuf);
+
+/// What an engine says about an image.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct Inspected {
+    pub(super) id: Digest,
+    /// In bytes.
+    pub(super) size: u64,
+    repo_tags: Vec<String>,
+}
+
+/// A tag that is removed on drop, so also if the user interrupts the command.
+struct TemporaryTag<'a> {
+    engine: &'a Engine,
+    name: String,
+}
+
+impl Drop for TemporaryTag<'_> {
+    fn drop(&mut self) {
+        let mut command = std::process::Command::new(&self.engine.0);
+        drop(command.args(["rmi", "--no-prune", self.name.as_str()]).output());
+    }
+}
 
 /// The builder that an engine uses for a recipe.
 #[derive(Debug)]
@@ -63,6 +87,33 @@ impl Engine {
 
     fn cannot_run(&self) -> String {
         format!("cannot run {}", self.0.display())
+    }
+
+    /// Returns the output of a command, if it succeeds.
+    pub(super) async fn output(&self, verb: &str, args: &[&str]) -> Option<Vec<u8>> {
+        let output = self.command(verb).args(args).output().await.ok()?;
+        output.status.success().then_some(output.stdout)
+    }
+
+    /// Describes an image, unless it has no tag: removing a temporary one would then delete it.
+    pub(super) async fn inspect_tagged(&self, image: &str) -> Option<Inspected> {
+        let output = self.output("inspect", &["--type=image", image]).await?;
+        let [found]: [Inspected; 1] = serde_json::from_slice(&output).ok()?;
+        (!found.repo_tags.is_empty()).then_some(found)
+    }
+
+    /// Checks for Podman, which compresses all layers again for a registry on another port.
+    pub(super) async fn is_podman(&self) -> bool {
+        let help = self.output("push", &["--help"]).await.unwrap_or_default();
+        String::from_utf8_lossy(&help).contains("--tls-verify")
+    }
+
+    /// Pushes an image that has a tag. Docker pushes only what is named after the registry.
+    pub(super) async fn push(&self, id: &Digest, repository: &str) -> Option<()> {
+        let name = format!("{repository}:{:016x}", rand::random::<u64>());
+        let tag = TemporaryTag { engine: self, name };
+        self.output("tag", &[id.as_str(), tag.name.as_str()]).await?;
+        self.output("push", &[tag.name.as_str()]).await.map(drop)
     }
 
     /// Exports an image. Unlike a push to a tunnel, that also works if the engine is in a virtual

@@ -3,12 +3,15 @@
 pub(crate) mod archive;
 pub(crate) mod dockerfile;
 pub(crate) mod engine;
+pub(crate) mod export;
+mod inbox;
 pub(crate) mod push;
 pub(crate) mod upload;
 
 use crate::cli_context::CliContext;
 use crate::command::image::archive::SavedImage;
 use crate::command::image::engine::EngineArgs;
+use crate::command::image::export::Export;
 use crate::command::image::push::Push;
 use crate::interrupt::Interrupt;
 use crate::multi_target::each;
@@ -124,16 +127,23 @@ async fn push(context: &CliContext, args: PushArgs) -> anyhow::Result<()> {
     }
     let name = name.unwrap_or_else(|| image.clone());
     let mut client = context.connect().await?;
-    let saved = match input {
-        Some(path) => read_archive(path, image).await?,
+    let push = |images| Push::new(context, &name, stack.as_ref(), images);
+    let push = if let Some(path) = input {
+        push(read_archive(path, image).await?)
+    } else {
+        let engine = engine.find()?;
         // Without a tag, engines export all tags of the repository.
-        None if !is_id && image.digest().is_none() => {
-            let tagged = format!("{}:{}", image.repository(), image.tag().unwrap_or_default());
-            engine.find()?.save(&tagged, &image).await?
+        let source = if is_id || image.digest().is_some() {
+            image.as_str().to_owned()
+        } else {
+            format!("{}:{}", image.repository(), image.tag().unwrap_or_default())
+        };
+        match Export::begin(&engine, &source).await {
+            Some(export) => push(export.images.clone()).completed_by(export),
+            None => push(engine.save(&source, &image).await?),
         }
-        None => engine.find()?.save(image.as_str(), &image).await?,
     };
-    let stored = Push::new(context, &name, stack.as_ref(), saved).run(&mut client).await?;
+    let stored = push.run(&mut client).await?;
     output::text(&format!("{}@{}", stored.name, stored.digest))
 }
 

@@ -3,12 +3,13 @@
 
 use crate::cli_context::CliContext;
 use crate::command::image::archive::{self, PackedLayer, SavedImage, Section};
+use crate::command::image::export::Export;
 use crate::command::image::upload::{Failures, put_blob, unless_silent};
 use crate::convergence::progress_reporter::TransferReporter;
 use crate::output;
 use anyhow::Context;
 use futures::{StreamExt, stream};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use tokio::task::spawn_blocking;
 use weft_client::{Client, RequestError};
 use weft_proto::object::StoredImage;
@@ -25,6 +26,8 @@ pub(crate) struct Push<'a> {
     name: &'a ImageRef,
     request: wire::PutImageRequest,
     layers: BTreeMap<Digest, Section>,
+    /// Where the other layers are, if `layers` has only some.
+    export: Option<Export>,
     packed: BTreeMap<Digest, PackedLayer>,
     /// What the manager lacked in the last round.
     missing: Vec<wire::MissingLayer>,
@@ -54,6 +57,7 @@ impl<'a> Push<'a> {
                 ..Default::default()
             },
             layers: layers.into_iter().flatten().collect(),
+            export: None,
             packed: BTreeMap::new(),
             missing: Vec::new(),
             failures: Failures::default(),
@@ -65,6 +69,12 @@ impl<'a> Push<'a> {
     /// Marks it as built by a deployment.
     pub(crate) fn built(mut self) -> Self {
         self.request.built = true;
+        self
+    }
+
+    /// Takes the layers that the images lack from the engine, once a manager asks for them.
+    pub(crate) fn completed_by(mut self, export: Export) -> Self {
+        self.export = Some(export);
         self
     }
 
@@ -93,7 +103,8 @@ impl<'a> Push<'a> {
             (0, true) => "the cluster has this image already".to_owned(),
             (sent, _) => {
                 let size = format::rounded_bytes(self.sent_bytes);
-                format!("pushed; {sent} of {} layers were new ({size})", self.layers.len())
+                let total = self.export.as_ref().map_or(self.layers.len(), Export::layer_count);
+                format!("pushed; {sent} of {total} layers were new ({size})")
             }
         });
         output::warnings(&response.warnings);
@@ -113,6 +124,7 @@ impl<'a> Push<'a> {
         if self.missing.is_empty() {
             self.reporter.say("copying it to the other managers");
         }
+        self.fetch_missing().await?;
         let mut work = Vec::new();
         for missing in self.missing.clone() {
             let id: Digest = missing.diff_id.parse()?;
@@ -136,6 +148,18 @@ impl<'a> Push<'a> {
             self.upload(client, &layer, offset).await?;
         }
         Ok(None)
+    }
+
+    async fn fetch_missing(&mut self) -> anyhow::Result<()> {
+        let Some(export) = &self.export else { return Ok(()) };
+        let missing = self.missing.iter().map(|it| it.diff_id.parse::<Digest>());
+        let mut wanted = missing.collect::<Result<BTreeSet<_>, _>>()?;
+        wanted.retain(|id| !self.layers.contains_key(id));
+        if !wanted.is_empty() {
+            self.reporter.wait("exporting layers");
+            self.layers.extend(export.fetch(&wanted, self.name).await?);
+        }
+        Ok(())
     }
 
     async fn upload(

@@ -3,6 +3,7 @@
 
 mod breaks;
 mod from_registry;
+mod large_base;
 mod pipelines;
 
 use anyhow::{Context, ensure};

@@ -163,9 +163,10 @@ impl Runner<'_> {
         self.expect(1, &format!("PW=1 {deploy}"), "development, deploy with -c compose.yaml")?;
         // The cluster does not know the IDs of containerd's image store, so it cannot tell an unchanged image.
         let store = self.docker.run(&["info", "--format", "{{.DriverStatus}}"])?;
-        let again = if store.contains("io.containerd.snapshotter") { "save\n" } else { "" };
+        let again =
+            if store.contains("io.containerd.snapshotter") { "inspect\nsave\n" } else { "" };
         let calls = self.sh(0, "cat calls; rm compose.override.yaml")?;
-        assert_eq!(calls, format!("build\nsave\nbuild\n{again}"));
+        assert_eq!(calls, format!("build\ninspect\nsave\nbuild\n{again}"));
 
         self.write("other.yaml", PAIR)?;
         self.expect(0, "weft stack deploy --engine ./paired -c other.yaml pair", "pair_b | ")?;

@@ -4,6 +4,7 @@ use crate::cli_context::CliContext;
 use crate::command::image::archive::SavedImage;
 use crate::command::image::dockerfile::Dockerfile;
 use crate::command::image::engine::Engine;
+use crate::command::image::export::Export;
 use crate::command::image::push::Push;
 use crate::command::stack::deploy::build::jobs::Job;
 use crate::command::stack::files;
@@ -36,6 +37,7 @@ struct Output {
     architecture: String,
     id: Option<Digest>,
     saved: Option<SavedImage>,
+    export: Option<Export>,
 }
 
 /// Builds for the architectures of the `nodes`. The first failure stops the other builds.
@@ -92,7 +94,7 @@ impl Build<'_> {
             let architecture = platform.split('/').nth(1).unwrap_or_default().to_owned();
             let id = builder.build(&self.tags, platform, prefix).await;
             let id = id.map_err(|error| failure(job, &architecture, &error))?;
-            let mut output = Output { architecture, id, saved: None };
+            let mut output = Output { architecture, id, saved: None, export: None };
             // The next platform takes the tag, without which the engine may not find this image.
             if index + 1 < platforms.len() && !stored.iter().any(|image| output.is_in(image)) {
                 output.save(engine, job).await?;
@@ -133,6 +135,13 @@ impl Build<'_> {
                 Some(Err(error)) if is_transient(&error) => return Err(error),
                 // It has expired since, or its data is lost.
                 Some(Err(_)) | None => {
+                    if let [output] = self.outputs.as_mut_slice()
+                        && let Some(export) = output.export(self.engine).await
+                    {
+                        let push = push(export.images.clone()).completed_by(export);
+                        pushed.insert(tag.clone(), push.run(client).await?);
+                        continue;
+                    }
                     let mut images = Vec::new();
                     for output in &mut self.outputs {
                         images.push(output.save(self.engine, self.job).await?);
@@ -151,6 +160,16 @@ impl Output {
     fn is_in(&self, image: &StoredImage) -> bool {
         image.blobs.iter().any(|blob| Some(&blob.digest) == self.id.as_ref())
             && image.processors.iter().any(|it| it == image_architecture(&self.architecture))
+    }
+
+    /// Begins to take single layers from the engine, once. `None` leaves the image to `save`, which
+    /// also reports a wrong architecture.
+    async fn export(&mut self, engine: &Engine) -> Option<Export> {
+        if self.export.is_none() && self.saved.is_none() {
+            self.export = Export::begin(engine, self.id.as_ref()?.as_str()).await;
+        }
+        let architecture = image_architecture(&self.architecture);
+        self.export.clone().filter(|it| it.images.iter().all(|it| it.architecture == architecture))
     }
 
     /// Exports the image, once.
