@@ -101,13 +101,12 @@ fn waits_for(state: &State, release: &StackRelease) -> Option<String> {
     let first =
         open.first().filter(|it| release.state == ReleaseState::Waiting && it.id != release.id)?;
     let job = first.steps().iter().find(|step| step_tasks::is_working(state, step));
-    let job = job.map(|step| format!(", in which {} is running", step.spec.name));
-    Some(format!(
-        "waiting for release {} by {}{}",
-        first.number,
-        first.source.author_name,
-        job.unwrap_or_default()
-    ))
+    // Nobody should be led to cut a migration short.
+    let more = match job {
+        Some(step) => format!(", in which {} is running", step.spec.name),
+        None => format!("; \"weft stack cancel {} {}\" ends that one", first.stack, first.number),
+    };
+    Some(format!("waiting for release {} by {}{more}", first.number, first.source.author_name))
 }
 
 fn step(
