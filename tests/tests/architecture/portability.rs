@@ -22,6 +22,7 @@ const SYSTEM_CALLS: [(&str, &[&str]); 3] = [
             "sys::stat::Mode",
             "sys::stat::umask",
             "sys::termios",
+            "unistd::fsync",
             "unistd::sync",
         ],
     ),

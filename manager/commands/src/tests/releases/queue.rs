@@ -132,8 +132,10 @@ fn a_fix_does_not_wait_for_the_verdict_on_the_version_that_it_replaces() {
     world.submit(request(vec![plain("web", "v3")])).unwrap();
     world.pass(10);
     assert_eq!(world.release(2).state, "superseded");
-    assert_eq!(world.running(), "web:v3");
+    // The last good task stays while its successor is monitored.
+    assert_eq!(world.running(), "web:v1 web:v3");
     assert_eq!(world.outcome(3), "succeeded");
+    assert_eq!(world.running(), "web:v3");
 }
 
 #[test]
