@@ -88,7 +88,8 @@ impl TaskStream {
         let mut chunks = Some(chunks);
         let mut writing = pin!(write_output(queue, output, errors, to_task.clone()));
         let mut written = false;
-        let (mut unsent, mut input_ended) = (SendQueue::new(Packing::Bytes), false);
+        let mut unsent = SendQueue::new(Packing::Bytes);
+        let mut input_ended = false;
         let mut buffer = vec![0; CHUNK];
         let ended = loop {
             while let Some(frame) = unsent.pop() {

@@ -97,7 +97,8 @@ async fn relay(
     let (chunks, queue) = mpsc::channel(WINDOW as usize);
     let mut writing =
         pin!(write_output(queue, tokio::io::stdout(), tokio::io::stderr(), to_task.clone()));
-    let (mut unsent, mut input_ended) = (SendQueue::new(Packing::Bytes), false);
+    let mut unsent = SendQueue::new(Packing::Bytes);
+    let mut input_ended = false;
     let from = StreamOffsets { input: input.rewind(), output: *received };
     unsent.push(Kind::Data(from.encode()));
     let ended = loop {

@@ -40,7 +40,8 @@ impl Export {
             let skip = Skip::Only(manifests.iter().flat_map(layers).collect());
             received.blobs.extend(push(engine, &id, skip).await?.blobs);
         }
-        let (mut images, mut diff_ids) = (Vec::new(), BTreeMap::new());
+        let mut images = Vec::new();
+        let mut diff_ids = BTreeMap::new();
         for (manifest, digest) in manifests.iter().zip(&configs) {
             let config = received.blobs.get(digest)?.clone().document().ok()?;
             let parsed: Config = serde_json::from_slice(&config).ok()?;

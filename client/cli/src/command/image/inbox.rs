@@ -149,7 +149,8 @@ impl Shared {
     }
 
     async fn keep(&self, upload: Upload) -> anyhow::Result<Digest> {
-        let (digest, data) = (upload.digester.finish(), Section::whole(upload.file)?);
+        let digest = upload.digester.finish();
+        let data = Section::whole(upload.file)?;
         self.received.lock().await.blobs.insert(digest.clone(), data);
         Ok(digest)
     }

@@ -37,7 +37,8 @@ pub(super) async fn remove(requests: Requests<'_>, stack: &Name) -> anyhow::Resu
         !services.iter().flat_map(|(service, _)| specs(service)).any(uses)
     });
     let send = async |file: SecretOrConfig| {
-        let (context, client) = (requests.context, requests.client);
+        let context = requests.context;
+        let client = requests.client;
         let removed = secret_or_config::remove(context, client, file.kind, file.id.as_str()).await;
         anyhow::Ok(removed.is_ok().then(|| format!("remove {} {}", file.kind, file.spec.name)))
     };

@@ -94,7 +94,8 @@ impl Deployment<'_> {
     }
 
     pub(super) async fn networks(&mut self) -> anyhow::Result<()> {
-        let (stack, requests) = (self.stack, self.requests);
+        let stack = self.stack;
+        let requests = self.requests;
         let mut missing = Vec::new();
         for wanted in stack.networks.iter().filter(|network| !network.external) {
             let name = &wanted.spec.name;
@@ -144,7 +145,9 @@ impl Deployment<'_> {
         let mut deferred: Vec<String> = services.map(|service| service.spec.name.clone()).collect();
         deferred.extend(self.stack.unselected().filter(|_| !self.args.service.is_empty()).cloned());
         let mut written = Vec::new();
-        let (stack, requests, is_dry_run) = (self.stack, self.requests, self.args.dry_run);
+        let stack = self.stack;
+        let requests = self.requests;
+        let is_dry_run = self.args.dry_run;
         let sent = stack.files.iter().filter_map(|file| {
             let existing = self.cluster.file(file.kind, file.spec.name.as_str());
             Some(Sent {
@@ -165,7 +168,8 @@ impl Deployment<'_> {
         };
         try_together(0..sent.len(), send, |(index, newest)| {
             let Sent { file, version, .. } = sent[index];
-            let (kind, name) = (file.kind, file.spec.name.as_str());
+            let kind = file.kind;
+            let name = file.spec.name.as_str();
             let is_changed = version.is_none_or(|version| newest > version);
             if is_changed {
                 let verb = if version.is_some() { "update" } else { "create" };
@@ -203,7 +207,8 @@ struct Sent<'a> {
 impl Sent<'_> {
     /// Stores the data, and returns the number of its version.
     async fn write(&self, requests: Requests<'_>, deferred: &[String]) -> anyhow::Result<u64> {
-        let (place, kind) = (&self.file.place, self.file.kind);
+        let place = &self.file.place;
+        let kind = self.file.kind;
         if self.version.is_none() {
             let created = requests.create_file(self.file, self.data).await;
             created.with_context(|| format!("{place}: cannot create the {kind}"))?;
